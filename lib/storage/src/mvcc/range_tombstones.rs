@@ -175,10 +175,14 @@ impl<R: Reader> LiveReader<'_, R> {
         }
         match space {
             Space::Current => Ok(self.tombstones.deletion(key, value).map_err(damaged)?.is_none()),
-            // A lease loses a key when the key is deleted.
+            // A lease loses a key when the key is deleted. A key without an entry is not deleted but
+            // lost, and only the last copy reads past that.
             Space::LeaseKey => {
                 let (_, key) = split_lease_key(Bytes::copy_from_slice(key)).map_err(damaged)?;
-                Ok(self.get_beginning(Space::Current, &key)?.is_some())
+                match self.inner.get_beginning(Space::Current, &key)? {
+                    Some(version) => self.is_live(Space::Current, &key, &version),
+                    None => Ok(true),
+                }
             }
             _ => Ok(true),
         }

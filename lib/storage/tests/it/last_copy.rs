@@ -64,11 +64,7 @@ fn apply_again(store: &mut Store<MemoryKv>, operation: &Operation, first: FirstO
         let applied = store.apply(store.applied_index() + 1, operation, Events::Collect);
         store.flush().unwrap();
         match applied {
-            Ok(_) => {
-                store.set_tolerance(Tolerance::LastCopy);
-                sweep(store, 100);
-                return true;
-            }
+            Ok(_) => return true,
             Err(error) => assert!(error.is_damage(), "{error}"),
         }
     }
@@ -87,11 +83,15 @@ fn lose_keys(store: &mut Store<MemoryKv>, random: &mut Random) {
 /// A key that was created anew has lost its version and its creation, and nothing else.
 fn assert_same(damaged: &Store<MemoryKv>, sound: &Store<MemoryKv>, since: Revision, seed: u64) {
     assert_eq!(damaged.revision(), sound.revision(), "seed {seed}");
+    let has_late_events = damaged.has_range_tombstones() || sound.has_range_tombstones();
     let facts = |kv: KeyValue| KeyValue { version: 0, create_revision: 0, ..kv };
     for key in (0..KEYS).map(key) {
         match get(damaged, &key) {
             Ok(found) => assert_eq!(found.map(facts), get(sound, &key).unwrap().map(facts), "seed {seed}"),
             Err(error) => assert!(error.is_damage(), "seed {seed}: {error}"),
+        }
+        if has_late_events {
+            continue;
         }
         let events = |store: &Store<MemoryKv>| {
             let page =
@@ -105,8 +105,11 @@ fn assert_same(damaged: &Store<MemoryKv>, sound: &Store<MemoryKv>, since: Revisi
             }
         }
     }
-    if let Ok(attached) = damaged.view().lease_keys(LEASE) {
-        assert_eq!(attached, sound.view().lease_keys(LEASE).unwrap(), "seed {seed}");
+    if let Ok(mut attached) = damaged.view().lease_keys(LEASE) {
+        let expected = sound.view().lease_keys(LEASE).unwrap();
+        // Only the lost version could tell whether a range tombstone has deleted it.
+        attached.retain(|key| expected.contains(key) || get(damaged, key).is_ok());
+        assert_eq!(attached, expected, "seed {seed}");
     }
 }
 
@@ -114,11 +117,15 @@ fn assert_same(damaged: &Store<MemoryKv>, sound: &Store<MemoryKv>, since: Revisi
 fn replay(seed: u64, has_record: bool) -> usize {
     let mut random = Random(seed);
     let mut sound = Store::open(MemoryKv::new()).unwrap();
-    sound.set_range_tombstone_keys_min(4);
+    // In every second run, range tombstones stay for some time.
+    let sweep_period = if seed.is_multiple_of(2) { 1 } else { 20 };
+    sound.set_range_tombstone_keys_min(2 + seed % 3);
     for _ in 0..40 {
         let operation = operation(&sound, &mut random);
         apply(&mut sound, &operation);
-        sweep(&mut sound, 100);
+        if random.one_in(sweep_period) {
+            sweep(&mut sound, 100);
+        }
     }
     let mut damaged = sound.clone();
     let since = sound.revision() + 1;
@@ -127,7 +134,6 @@ fn replay(seed: u64, has_record: bool) -> usize {
         let operation = operation(&sound, &mut random);
         let before = sound.revision();
         let applied = apply(&mut sound, &operation);
-        sweep(&mut sound, 100);
         let first = if !has_record {
             FirstOutcome::Unknown
         } else if applied.revision == before {
@@ -138,6 +144,11 @@ fn replay(seed: u64, has_record: bool) -> usize {
         if !apply_again(&mut damaged, &operation, first) {
             assert_eq!(damaged.revision(), before, "seed {seed}");
             return count;
+        }
+        if random.one_in(sweep_period) {
+            sweep(&mut sound, 100);
+            damaged.set_tolerance(Tolerance::LastCopy);
+            sweep(&mut damaged, 100);
         }
         assert_same(&damaged, &sound, since, seed);
     }
