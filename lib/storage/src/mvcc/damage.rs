@@ -47,6 +47,8 @@ pub struct Damage {
     pub has_gaps: bool,
     /// Whether only compacted changes are missing. Nobody is asked before the sweep has passed.
     pub awaits_sweep: bool,
+    /// Whether nothing is left but the history of keys that were changed while they were missing.
+    pub awaits_compaction: bool,
 }
 
 impl Damage {
@@ -132,6 +134,8 @@ impl<K: Kv> Store<K> {
             .next();
         let compacted = revisions(0, self.state.compacted);
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
+        let is_break = |gap: &Gap| gap.space == Space::Milestone && gap.until > self.state.compacted;
+        let has_only_gaps = values.is_empty() && !gaps.is_empty();
         Damage {
             newest: newest as u64,
             history: (values.len() + gaps.iter().count() - newest) as u64,
@@ -141,7 +145,8 @@ impl<K: Kv> Store<K> {
             lacks_original: self.overlay.kept_values.failed_at == Some(self.state.revision)
                 && !values.is_empty(),
             has_gaps: !gaps.is_empty(),
-            awaits_sweep: values.is_empty() && !gaps.is_empty() && gaps.iter().all(is_compacted),
+            awaits_sweep: has_only_gaps && gaps.iter().all(is_compacted),
+            awaits_compaction: has_only_gaps && gaps.iter().all(is_break),
         }
     }
 

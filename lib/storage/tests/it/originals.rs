@@ -189,6 +189,9 @@ fn each_deletion_outlasts_the_return_of_a_table() {
     for number in 0..KEYS {
         assert_eq!(member.get(&key(number)), Some((number % 2 == 1).then(|| value(number, 8))), "{number}");
     }
+    assert!(member.store().damage().awaits_compaction);
+    member.compact();
+    assert!(!member.store().is_damaged());
 }
 
 // Guarantee (damage): A key whose lease has ended stays deleted, also if the lease's id is used

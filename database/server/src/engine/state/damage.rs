@@ -198,6 +198,10 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
+        (true, true) if is_only_past(report) && damage.awaits_compaction => {
+            "The newest versions are sound, but keys were changed while they could not be read, so only a \
+             compaction ends this. Put any key, and compact up to its revision"
+        }
         (true, true) if is_only_past(report) => {
             "The newest versions are sound, and the history comes back if its file can be read again. If it \
              cannot, a compaction ends this"
@@ -255,6 +259,16 @@ mod tests {
         assert!(advice.contains("compact") && !advice.contains("delete"), "{advice}");
         report.damage.newest = 1;
         assert!(describe(&report).unwrap().contains("readable again"));
+    }
+
+    #[test]
+    fn a_broken_history_does_not_wait_for_a_file() {
+        let mut report = DamageReport::default();
+        (report.is_unrepaired, report.is_last_copy) = (true, true);
+        report.damage.history = 1;
+        assert!(describe(&report).unwrap().contains("if its file can be read again"));
+        report.damage.awaits_compaction = true;
+        assert!(describe(&report).unwrap().contains("only a compaction ends this"));
     }
 
     #[test]
