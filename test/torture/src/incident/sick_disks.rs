@@ -124,7 +124,8 @@ impl Site {
         };
         // The errors end on time, even if a request still waits.
         timeout(HICCUP, reading).await.unwrap_or(anyhow::Ok(()))?;
-        self.end_errors().await
+        // A request for several shards waits at the first sick member, and reaches no other.
+        self.end_errors(if self.layout.is_divided { hit.len() - 1 } else { 0 }).await
     }
 
     async fn lasting_errors(
@@ -158,7 +159,7 @@ impl Site {
                 "a member has exited {exits} times, although its peers have the values"
             );
         }
-        self.end_errors().await
+        self.end_errors(0).await
     }
 
     async fn begin_errors(&mut self, hit: &[usize], error: ReadError, target: Target) -> anyhow::Result<()> {
@@ -170,9 +171,10 @@ impl Site {
         Ok(())
     }
 
-    async fn end_errors(&mut self) -> anyhow::Result<()> {
+    /// Fails if more than `spared_max` members have not met their errors.
+    async fn end_errors(&mut self, spared_max: usize) -> anyhow::Result<()> {
         let spared = self.names(&self.spared());
-        ensure!(spared.is_empty(), "{NO_EFFECT}: no call of {} has failed", spared.join(", "));
+        ensure!(spared.len() <= spared_max, "{NO_EFFECT}: no call of {} has failed", spared.join(", "));
         let failed = self.make_readable().await?;
         self.shared.journal().add("reads of files failed", failed);
         self.note(format!("the errors pass, after {failed} failed calls"));

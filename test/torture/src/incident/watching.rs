@@ -9,6 +9,8 @@ use super::judges::truth::{GRACE, Round, Tolerance, judge_loss, judge_rounds, ju
 use super::site::{RETRY, STEP_MAX, Site, run};
 use super::status::Status;
 
+/// The words of the status for damage that outlasts the error of a disk.
+const BROKEN_HISTORY: &str = "keys were changed while they could not be read";
 /// The exit code of a command that reaches no member.
 const UNAVAILABLE: i32 = 69;
 /// How long a claim about losses must stand before it is tried.
@@ -60,13 +62,17 @@ impl Site {
         }
     }
 
-    /// Waits until the cluster is healthy without any help.
+    /// Waits until the cluster is healthy without any help. Only a single member may need some: it
+    /// takes puts of keys that it cannot read, which breaks their history.
     pub async fn wait_until_well(&mut self) -> anyhow::Result<()> {
         let began = Instant::now();
         loop {
             let sight = self.look().await?;
             if sight.is_well() {
                 return Ok(());
+            }
+            if self.layout.members == 1 && sight.status.sentence.contains(BROKEN_HISTORY) {
+                return self.follow_advice(None).await;
             }
             if began.elapsed() > STEP_MAX {
                 // A loss is the worse news, and often the cause.
