@@ -56,8 +56,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
 /// The longest pause while entries wait.
 const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// After so many failed transfers of a sound store, the member may recover in a new directory.
-const REPLACEMENTS_MAX: u32 = 3;
 
 /// The damage of a replica's store, and the progress of its repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -153,7 +151,7 @@ impl<K: Kv> Repairs<K> {
         let is_last_copy = is_last_copy(base);
         let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
         let is_given_up = impairment.tolerance > Tolerance::Strict && !replacement.is_fetching();
-        let cannot_replace = state.map.is_divided() || replacement.failures >= REPLACEMENTS_MAX;
+        let cannot_replace = state.map.is_divided() || replacement.is_futile();
         DamageReport {
             is_unrepaired: is_given_up && (is_last_copy || !damage.awaits_sweep),
             damage,

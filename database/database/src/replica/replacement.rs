@@ -10,6 +10,8 @@
 //! 2. It takes only a snapshot of an entry that its node has passed to it. So to the node it looks
 //!    as if the entries up to there had been applied, and Raft takes no part in this.
 //! 3. A snapshot that the leader sends comes first.
+//! 4. A node takes only so many entries beyond the applied ones. If the snapshot is further ahead,
+//!    so is every later one, and the replica gives up after one transfer.
 //!
 //! It needs no other damaged member, so two of them cannot wait for each other. It works only for a
 //! whole keyspace, because the snapshot of a divided one has no keys.
@@ -33,6 +35,8 @@ use crate::repair_message::{ChunkRequest, Repair, StoreChunk};
 const CHUNK_TIME: Duration = Duration::from_secs(1);
 /// A transfer fails when so many requests for one chunk have had no use.
 const REQUESTS_MAX: u32 = 5;
+/// After so many failed transfers, the member may recover in a new directory.
+const FAILURES_MAX: u32 = 3;
 /// A sender drops its view after this time without a request. It is longer than all waits together.
 const VIEW_TIME: Duration = Duration::from_secs(60);
 /// No transfer begins for so long after a chunk of the leader's snapshot.
@@ -58,6 +62,8 @@ struct Fetch {
     due: Mono,
     /// Its chunk, while the node has yet to pass the snapshot's entry to the replica.
     early: Option<StoreChunk>,
+    /// The last entry that the node had passed when the present wait began.
+    passed: Index,
 }
 
 /// The snapshot that a damaged member is fetching.
@@ -78,12 +84,17 @@ impl<K: Kv> Replacement<K> {
         self.fetch.is_some()
     }
 
+    /// Whether another transfer would fail too.
+    pub fn is_futile(&self) -> bool {
+        self.failures >= FAILURES_MAX
+    }
+
     /// Begins to fetch the store of a sound member, unless a transfer is under way.
     pub fn begin(&mut self, now: Mono, sender: NodeId) {
         let is_leader_sending = self.leader_chunk_at.is_some_and(|at| now.since(at) < LEADER_TIME);
         if self.fetch.is_none() && !is_leader_sending {
             let request = ChunkRequest { snapshot: None, cursor: Bytes::new() };
-            self.fetch = Some(Fetch { sender, request, sent: 0, due: now, early: None });
+            self.fetch = Some(Fetch { sender, request, sent: 0, due: now, early: None, passed: Index(0) });
         }
     }
 
@@ -186,7 +197,9 @@ impl<K: Kv> Replacement<K> {
                 Installation::Failed => fetch.sent = REQUESTS_MAX + 1,
             }
         }
+        let is_out_of_reach = fetch.early.is_some() && fetch.passed == passed;
         if fetch.due <= now {
+            fetch.passed = passed;
             fetch.due = now + CHUNK_TIME * (1 << fetch.sent);
             fetch.sent += 1;
             if fetch.early.is_none() && fetch.sent <= REQUESTS_MAX {
@@ -195,7 +208,7 @@ impl<K: Kv> Replacement<K> {
             }
         }
         if fetch.sent > REQUESTS_MAX {
-            self.failures += 1;
+            self.failures += if is_out_of_reach { FAILURES_MAX } else { 1 };
             snapshots.drop_incoming();
             return None;
         }
