@@ -52,6 +52,8 @@ pub struct BitRot {
     is_everywhere: bool,
     is_shared: bool,
     has_hiccups: bool,
+    /// Whether a hiccup has hit values.
+    pub has_hidden_values: bool,
     /// When the present hiccup ends.
     hiccup_ends: Option<Duration>,
     /// One tick in this many brings damage, and one in this many a scrub.
@@ -76,6 +78,7 @@ impl BitRot {
             is_everywhere: is_everywhere(plan),
             is_shared: is_shared(plan),
             has_hiccups: has_hiccups(plan),
+            has_hidden_values: false,
             hiccup_ends: None,
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
@@ -171,6 +174,7 @@ impl BitRot {
         for _ in 0..self.draw.between(1, 3) {
             let seed = self.draw.bits();
             let order = if seed.is_multiple_of(3) { Order::ValueHiccup } else { Order::Hiccup };
+            self.has_hidden_values |= matches!(order, Order::ValueHiccup);
             members.iter().for_each(|node| self.orders.add(*node, order, seed));
         }
         self.damaged.extend(members);
