@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use synod_api::etcdserverpb as wire;
 use synod_check::etcd::Change;
-use synod_check::specification::key_value::Request;
+use synod_check::specification::key_value::{Pair, Request};
 use synod_load::Rng;
 use synod_load::convert::{pairs, signed};
 use synod_test_cluster::{Cluster, POLL, Place, Program, Signal};
@@ -246,13 +246,27 @@ fn salvage(cluster: &Cluster) -> anyhow::Result<(String, Option<String>)> {
     Ok((text, is_saved.then(|| String::from_utf8_lossy(&hashed.stdout).into_owned())))
 }
 
+/// Whether a replay has put a lost key again, which cannot know its creation and its version.
+fn is_created_anew(found: &Pair, expected: &Pair) -> bool {
+    let as_expected =
+        Pair { create_revision: expected.create_revision, version: expected.version, ..found.clone() };
+    as_expected == *expected
+        && found.create_revision > expected.create_revision
+        && found.version < expected.version
+}
+
 /// Reads each key of the model. Returns how many reads have failed because of the damage.
 async fn unreadable_keys(cluster: &mut Cluster, model: &[Change]) -> anyhow::Result<usize> {
     let (mut connection, mut failed) = (Connection::open(&cluster.members[0].endpoint()).await?, 0);
     for pair in state_of(model).pairs() {
         let request = wire::RangeRequest { key: pair.key.to_vec().into(), ..Default::default() };
         match connection.kv.range(request).await {
-            Ok(found) => ensure!(pairs(found.into_inner().kvs) == [pair.clone()], "{pair:?} is WRONG"),
+            Ok(found) => {
+                let found = pairs(found.into_inner().kvs);
+                let has_lost_keys = || cluster.members[0].output().contains("the disk has lost the keys");
+                let is_right = |it: &Pair| it == pair || (is_created_anew(it, pair) && has_lost_keys());
+                ensure!(matches!(&found[..], [it] if is_right(it)), "{found:?} is WRONG: expected {pair:?}");
+            }
             Err(status) if status.message().contains("is damaged") => failed += 1,
             Err(status) => bail!("a read has failed: {status}"),
         }

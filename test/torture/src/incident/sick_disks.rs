@@ -6,9 +6,11 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
+use synod_test_cluster::POLL;
 use tokio::time::{sleep, timeout};
 
 use super::disk_fault::{DiskFault, Scope, Target};
@@ -124,8 +126,19 @@ impl Site {
         };
         // The errors end on time, even if a request still waits.
         timeout(HICCUP, reading).await.unwrap_or(anyhow::Ok(()))?;
-        // A request for several shards waits at the first sick member, and reaches no other.
-        self.end_errors(if self.layout.is_divided { hit.len() - 1 } else { 0 }).await
+        let spared = self.spared();
+        if !spared.is_empty() {
+            // A cache or another copy has answered all requests. A scrub reads the disk itself.
+            let scrub = |one: &usize| {
+                self.client("scrub", &[*one]).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
+            };
+            let _scrubs = spared.iter().map(scrub).collect::<Result<Vec<_>, _>>()?;
+            let began = Instant::now();
+            while !self.spared().is_empty() && began.elapsed() < SPELL {
+                sleep(POLL).await;
+            }
+        }
+        self.end_errors().await
     }
 
     async fn lasting_errors(
@@ -159,7 +172,7 @@ impl Site {
                 "a member has exited {exits} times, although its peers have the values"
             );
         }
-        self.end_errors(0).await
+        self.end_errors().await
     }
 
     async fn begin_errors(&mut self, hit: &[usize], error: ReadError, target: Target) -> anyhow::Result<()> {
@@ -171,10 +184,9 @@ impl Site {
         Ok(())
     }
 
-    /// Fails if more than `spared_max` members have not met their errors.
-    async fn end_errors(&mut self, spared_max: usize) -> anyhow::Result<()> {
+    async fn end_errors(&mut self) -> anyhow::Result<()> {
         let spared = self.names(&self.spared());
-        ensure!(spared.len() <= spared_max, "{NO_EFFECT}: no call of {} has failed", spared.join(", "));
+        ensure!(spared.is_empty(), "{NO_EFFECT}: no call of {} has failed", spared.join(", "));
         let failed = self.make_readable().await?;
         self.shared.journal().add("reads of files failed", failed);
         self.note(format!("the errors pass, after {failed} failed calls"));
