@@ -179,9 +179,10 @@ impl ForceInquiry {
                 self.name_of(peer)
             ),
             Objection::UnreadableLog => format!(
-                "a segment in {} cannot be read, and may have acknowledged writes. Nothing was changed. Try again \
-                 when the disk works. To give up what cannot be read, move the segment out of its folder and keep \
-                 it, and put a copy of its readable sectors in its place (`dd conv=noerror,sync`)",
+                "a segment in {} cannot be read, and may have acknowledged writes. The warning above names it. \
+                 Nothing was changed. Try again when the disk works. To give up all writes from its first unreadable \
+                 sector on, move the segment out of its folder and keep it, and put a copy with the same owner in \
+                 its place (`dd conv=noerror,sync`)",
                 self.config.data_dir.join("member/wal").display()
             ),
             other => format!("{other:?}"),

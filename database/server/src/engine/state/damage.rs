@@ -198,13 +198,16 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
-        (true, true) if is_only_past(report) && damage.awaits_compaction => {
+        (true, true) if is_only_past(report) && damage.awaits_compaction && !report.is_follower => {
             "The newest versions are sound, but keys were changed while they could not be read, so only a \
              compaction ends this. Put any key, and compact up to its revision"
         }
         (true, true) if is_only_past(report) => {
             "The newest versions are sound, and the history comes back if its file can be read again. If it \
              cannot, a compaction ends this"
+        }
+        (false, _) if damage.has_bad_blocks => {
+            "It is being examined. If this lasts, the member cannot make a store without that block: check the disk"
         }
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
