@@ -11,7 +11,8 @@
 //!    as if the entries up to there had been applied, and Raft takes no part in this.
 //! 3. A snapshot that the leader sends comes first.
 //! 4. A node takes only so many entries beyond the applied ones. If the snapshot is further ahead,
-//!    so is every later one, and the replica gives up after one transfer.
+//!    so is every later one. So one transfer counts as all attempts if its snapshot is ahead, and no
+//!    entry has come during its last wait. The member may then recover in a new directory.
 //!
 //! It needs no other damaged member, so two of them cannot wait for each other. It works only for a
 //! whole keyspace, because the snapshot of a divided one has no keys.
@@ -159,6 +160,8 @@ impl<K: Kv> Replacement<K> {
         }
         match chunk {
             Some(chunk) => fetch.early = Some(chunk),
+            // The refusal of a repeated request says nothing against the chunk that is here.
+            None if fetch.early.is_some() => {}
             None => fetch.sent = REQUESTS_MAX + 1,
         }
     }

@@ -27,7 +27,8 @@
 //! Answers, counts, hashes and the keys of leases are always those of an immediate deletion. Only
 //! events are late: they exist once the whole tombstone is expanded. Until then history ends before
 //! the tombstone for every range that overlaps it ([`RangeTombstones::first_overlapping`]), and
-//! watches of such ranges wait.
+//! watches of such ranges wait. If a deleted key is lost before its expansion, its lease may go on
+//! listing it.
 //!
 //! # Cost
 //! The operation itself writes one count a block, some hundreds for half a million keys. While
