@@ -52,8 +52,8 @@ pub struct BitRot {
     is_everywhere: bool,
     is_shared: bool,
     has_hiccups: bool,
-    /// Whether a hiccup has hit values.
-    pub has_hidden_values: bool,
+    /// Whether the present hiccup hits values.
+    pub hides_values: bool,
     /// When the present hiccup ends.
     hiccup_ends: Option<Duration>,
     /// One tick in this many brings damage, and one in this many a scrub.
@@ -78,7 +78,7 @@ impl BitRot {
             is_everywhere: is_everywhere(plan),
             is_shared: is_shared(plan),
             has_hiccups: has_hiccups(plan),
-            has_hidden_values: false,
+            hides_values: false,
             hiccup_ends: None,
             ticks_between: (*draw.pick(&[1, 2, 6]), *draw.pick(&[2, 8, 40])),
             victim: None,
@@ -102,6 +102,7 @@ impl BitRot {
         let nodes = view.ids();
         if self.hiccup_ends.take_if(|end| heals || *end <= view.time()).is_some() {
             nodes.iter().for_each(|node| self.order(*node, Order::EndOfHiccup));
+            self.hides_values = false;
         }
         self.count_replacements(view, driver);
         for (node, replica) in nodes.iter().filter_map(|node| Some((*node, view.replica(*node)?))) {
@@ -174,7 +175,7 @@ impl BitRot {
         for _ in 0..self.draw.between(1, 3) {
             let seed = self.draw.bits();
             let order = if seed.is_multiple_of(3) { Order::ValueHiccup } else { Order::Hiccup };
-            self.has_hidden_values |= matches!(order, Order::ValueHiccup);
+            self.hides_values |= matches!(order, Order::ValueHiccup);
             members.iter().for_each(|node| self.orders.add(*node, order, seed));
         }
         self.damaged.extend(members);

@@ -47,9 +47,9 @@ pub struct Watchers {
     pub reopened: u64,
     /// The number of events that the oracle had already forgotten.
     pub unjudged: u64,
-    /// Whether all members have been unable to read some values at once. A change of such a value
-    /// has an event without it.
-    pub may_lack_previous: bool,
+    /// Values up to this revision may have been unreadable at all members at once. A change of such
+    /// a value has an event without it.
+    pub unreadable_through: Revision,
 }
 
 /// One client's connection.
@@ -95,7 +95,7 @@ impl Watchers {
             by_id: BTreeMap::new(),
             next_id: STREAM_ID_FIRST,
             keys,
-            may_lack_previous: false,
+            unreadable_through: 0,
             outputs: 0,
             compacted: 0,
             reopened: 0,
@@ -194,7 +194,7 @@ impl Watchers {
                 stream.untaken += 1;
                 let old = events.iter().filter(|event| event.kv.mod_revision <= oracle.horizon().revision);
                 self.unjudged += old.count() as u64;
-                stream.events(*id, events, oracle, self.may_lack_previous)
+                stream.events(*id, events, oracle, self.unreadable_through)
             }
             WatchOutput::Canceled { id, reason, .. } => {
                 self.compacted += u64::from(matches!(reason, WatchEnd::Compacted(_)));
@@ -284,14 +284,14 @@ impl Connection {
         id: WatchId,
         events: &[Event],
         oracle: &Oracle,
-        may_lack_previous: bool,
+        unreadable_through: Revision,
     ) -> Result<(), String> {
         let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
         if !watch.created {
             return Err(format!("watch {id} received events before its creation was confirmed"));
         }
         for event in events {
-            watch.event(id, event, oracle, may_lack_previous)?;
+            watch.event(id, event, oracle, unreadable_through)?;
         }
         let last = watch.next;
         match watch.due(oracle) {
@@ -378,7 +378,7 @@ impl Watch {
         id: WatchId,
         event: &Event,
         oracle: &Oracle,
-        may_lack_previous: bool,
+        unreadable_through: Revision,
     ) -> Result<(), String> {
         if let Some(start) = self.start.filter(|start| event.kv.mod_revision < *start) {
             return Err(format!("watch {id} from revision {start} received {}", model::change(event)));
@@ -398,7 +398,8 @@ impl Watch {
             let how = if event.kv.mod_revision >= self.next { "" } else { " again, or out of order" };
             return Err(format!("{title} received {shown}{how}; {} was due", model::change(due)));
         }
-        let may_be_gone = may_lack_previous || oracle.compacted() >= event.kv.mod_revision;
+        let was_unreadable = due.prev_kv.as_ref().is_some_and(|it| it.mod_revision <= unreadable_through);
+        let may_be_gone = was_unreadable || oracle.compacted() >= event.kv.mod_revision;
         if self.prev_kv && event.prev_kv != due.prev_kv && !(event.prev_kv.is_none() && may_be_gone) {
             return Err(format!(
                 "{title} received {shown} with {:?} before it, and not {:?}",

@@ -225,8 +225,10 @@ impl DatabaseSubject {
                 truth.look(view, &self.operator.members);
             }
             if let Some(rot) = &mut self.rot {
+                if rot.hides_values {
+                    self.watchers.unreadable_through = self.oracle.revision();
+                }
                 rot.tick(view, &self.operator.members, self.recovery.is_some(), &mut self.driver, clients);
-                self.watchers.may_lack_previous = rot.has_hidden_values;
             }
             let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
             let illness = self.illness.as_mut().filter(|_| self.recovery.is_none());
