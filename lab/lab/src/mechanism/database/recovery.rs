@@ -81,7 +81,9 @@ impl Recovery {
         let replicas = up().filter_map(|node| view.replica(node));
         let newest = replicas.max_by_key(|replica| replica.view().applied_index());
         if newest.is_none_or(|replica| replica.view().applied_index() < oracle.applied()) {
-            return Err("no survivor has applied all entries".to_owned());
+            let damaged = up().filter_map(|node| view.replica(node)).filter(|replica| replica.is_damaged());
+            let reports = damaged.map(|replica| format!("; {} has {:?}", replica.node(), replica.damage()));
+            return Err(format!("no survivor has applied all entries{}", String::from_iter(reports)));
         }
         let list = newest.and_then(|replica| replica.member_list());
         let expected = list.map_or_else(|| self.founders.clone(), |list| list.configuration());
