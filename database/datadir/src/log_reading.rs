@@ -80,9 +80,10 @@ fn read_log_in<D: Directory + 'static>(
 impl ReadLog {
     /// Reads it as a damaged log, with the segments that an opening would recycle.
     pub(crate) fn read_remains(&mut self) -> Result<(), StartError> {
-        let Some(directory) = self.directory.as_ref().filter(|_| !self.found.is_damaged) else {
+        if self.found.is_damaged {
             return Ok(());
-        };
+        }
+        let Some(directory) = &self.directory else { return Ok(()) };
         let remains = Remains::read(&**directory)?;
         // Wrong bytes stay wrong, but the member must wait for an error to pass.
         self.damage = remains.read_error().or(self.damage.take());

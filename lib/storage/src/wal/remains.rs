@@ -105,8 +105,9 @@ impl Remains {
     }
 
     fn note_error(&mut self, sequence: u64, error: io::Error) {
-        let code = error.raw_os_error().filter(|_| is_bad_sector(&error));
-        self.unreadable = self.unreadable.or(code.map(|code| Unreadable { sequence, code }));
+        if self.unreadable.is_none() && is_bad_sector(&error) {
+            self.unreadable = error.raw_os_error().map(|code| Unreadable { sequence, code });
+        }
     }
 
     /// The first error that the system has given for a segment. If it passes, more may remain.

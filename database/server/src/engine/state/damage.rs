@@ -267,7 +267,8 @@ mod tests {
     #[test]
     fn a_broken_history_does_not_wait_for_a_file() {
         let mut report = DamageReport::default();
-        (report.is_unrepaired, report.is_last_copy) = (true, true);
+        report.is_unrepaired = true;
+        report.is_last_copy = true;
         report.damage.history = 1;
         assert!(describe(&report).unwrap().contains("if its file can be read again"));
         report.damage.awaits_compaction = true;
