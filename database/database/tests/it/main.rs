@@ -11,6 +11,7 @@ mod members;
 mod node;
 mod pinned;
 mod released;
+mod replacement;
 mod replica;
 mod shards;
 mod watch;
