@@ -12,7 +12,8 @@
 //! another one was removed or replaced. Or a damaged member waits at an entry for what the others
 //! have compacted, while it has yet to apply what they have lost, and the only sound member needs a
 //! snapshot. Then an item has no sound copy: no repair is required, and a watch may end with an
-//! error. The check of quotas allows for lost blocks in every world, because they take no room.
+//! error. The check of quotas allows for lost blocks in every world: they take no room, and the
+//! compacted versions that only they point to stay until the repair.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -206,7 +207,7 @@ impl BitRot {
 }
 
 /// Whether a member has asked in vain for what it has lost, and is the only one to hold some shard.
-/// Or whether one waits at an entry, and the only sound members are behind every other one's log.
+/// Or whether one waits at an entry, and the only sound members are behind the leader's log.
 pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let replicas = || members.iter().filter_map(|node| view.replica(*node));
     // What the sweep ends needs no other copy.
@@ -214,7 +215,11 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let (damaged, sound): (Vec<NodeId>, _) =
         members.iter().partition(|node| view.replica(**node).is_some_and(|it| needs_copy(it.damage())));
     let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
-    let base = damaged.iter().filter_map(log).map(|log| log.base().index).min();
+    // Only a leader sends entries, even if the log of a follower reaches further back.
+    let leads = |node: &NodeId| view.node(*node).is_some_and(|it| it.raft().is_established());
+    let has_leader = damaged.iter().any(leads);
+    let senders = damaged.iter().filter(|node| !has_leader || leads(node));
+    let base = senders.filter_map(log).map(|log| log.base().index).min();
     let needs_snapshot = |node| log(node).is_some_and(|log| Some(log.last().index) < base);
     let waits = replicas().any(|replica| replica.damage().stalled_at.is_some());
     if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
