@@ -21,10 +21,12 @@
 //!
 //! # Guarantees
 //! The size never includes more than etcd would store, except for history that a hold keeps
-//! (`retention.rs`). It is too low while the store is being counted, while range tombstones are
-//! expanded, and while compacted history is being removed: new data is then assumed to take the
-//! place of that history, so that a slow sweep causes no refusal. A further compaction or a restart
-//! ends that allowance, or frequent compactions would suspend the quota.
+//! (`retention.rs`), and for compacted versions that wait for the repair of a gap (`repair.rs`).
+//!
+//! It is too low while the store is being counted, while range tombstones are expanded, and while
+//! compacted history is being removed: new data is then assumed to take the place of that history,
+//! so that a slow sweep causes no refusal. A further compaction or a restart ends that allowance,
+//! or frequent compactions would suspend the quota.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;

@@ -480,3 +480,29 @@ fn restored_keys_count_for_the_quota_after_a_restart() {
     }
     assert_eq!(open(store.into_engine()).quota_bytes(), peer.quota_bytes());
 }
+
+#[test]
+fn a_repair_removes_the_compacted_versions_whose_successors_were_lost() {
+    let mut store = open(MemoryKv::new());
+    let mut peer = open(MemoryKv::new());
+    for store in [&mut store, &mut peer] {
+        for _ in 0..8 {
+            apply(store, &Operation::Put(put("a", "v")));
+        }
+        apply(store, &Operation::Compact { revision: 9 });
+    }
+    let changes = store.engine().scan(Space::Log, Span::ALL, Direction::Forward);
+    let keys = Vec::from_iter(changes.map(|entry| entry.unwrap().0));
+    store.engine_mut().damage_block(Space::Log, Span { start: keys[3].clone(), end: Some(keys[5].clone()) });
+    store.engine().scrub();
+    store.review_damage().unwrap();
+    sweep(&mut store, 100);
+    sweep(&mut peer, 100);
+    while store.count_step(100).unwrap() == Sweep::Unfinished {}
+    assert!(store.quota_bytes() > peer.quota_bytes());
+    while store.is_damaged() {
+        assert!(repair_step(&mut store, Some(&peer)));
+    }
+    while store.count_step(100).unwrap() == Sweep::Unfinished {}
+    assert_eq!(store.quota_bytes(), peer.quota_bytes());
+}

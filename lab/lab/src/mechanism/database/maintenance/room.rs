@@ -199,6 +199,8 @@ impl Room {
         self.history.follow(oracle);
         // With shards, a hold may stop the sweep one revision early.
         let swept = sample.swept - Revision::from(sample.is_divided);
+        // A compacted version whose successor is lost stays until the repair removes it.
+        let swept = if sample.has_gaps { 0 } else { swept };
         let size = match &sample.exact {
             Some(held) => self.history.size(truth.revision(), swept, |key| held.contains(key)),
             None => self.history.size(truth.revision(), 0, |_| true),
