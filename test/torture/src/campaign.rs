@@ -59,8 +59,8 @@ const INCIDENTS_EVERY: u128 = 3;
 /// Parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How long faults are injected in all. Healing, judging and lost majorities take about half as
-    /// long again.
+    /// How long the run takes, with healing, judging and incidents. It goes on until each kind of
+    /// fault has occurred.
     pub time: Duration,
     /// How long one window is.
     pub window: Duration,
@@ -142,6 +142,7 @@ impl Campaign {
     /// Runs all windows, or those that begin before `stop` is set. The error lists every violation.
     pub async fn run(&mut self, stop: &StopFlag) -> anyhow::Result<()> {
         let windows = self.plan.time.as_millis().div_ceil(self.plan.window.as_millis()).max(1);
+        let began = Instant::now();
         // Late if there is time, so that most faults meet a cluster that was founded.
         let restore_after = if windows < DISASTERS_EVERY { 1 } else { 6 };
         if !self.nemesis.early_faults().is_empty() {
@@ -171,7 +172,10 @@ impl Campaign {
             // On a slow machine a few faults can use up the time.
             let has_had_all_kinds = self.nemesis.has_injected_all_kinds()
                 && self.incidents.as_ref().is_none_or(Series::has_had_all_kinds);
-            if stop.is_set() || (number >= windows && has_had_all_kinds) {
+            // Incidents and disasters take several times as long as the windows between them.
+            let has_had_disasters = number >= windows.min(DISASTERS_EVERY);
+            let is_time_over = number >= windows || began.elapsed() >= self.plan.time;
+            if stop.is_set() || (is_time_over && has_had_disasters && has_had_all_kinds) {
                 break;
             }
         }

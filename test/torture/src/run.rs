@@ -87,8 +87,8 @@ pub const PACE: Pace = Pace {
 /// Inject faults into a real cluster under load, and check what its clients saw
 #[derive(Args, Clone, Debug)]
 pub struct Torture {
-    /// How long faults are injected. Healing and checking take about half as long again, and the
-    /// run continues until each kind of fault has occurred
+    /// How long the run takes, with healing and checking. It continues until each kind of fault has
+    /// occurred
     #[arg(long, default_value_t = 5)]
     minutes: u64,
     /// Finish in less than 90 seconds
