@@ -37,6 +37,8 @@ pub(crate) enum Repair {
 pub(crate) struct ChunkRequest {
     /// The last entry of the snapshot; `None` for the first chunk.
     pub snapshot: Option<Index>,
+    /// The last entry that the damaged member had applied when the transfer began.
+    pub applied: Index,
     pub cursor: Bytes,
 }
 
@@ -72,7 +74,7 @@ pub(crate) struct Standing {
 
 record!(RepairMessage { 0 });
 record!(Standing { applied, is_sound, stuck_at });
-record!(ChunkRequest { snapshot, cursor });
+record!(ChunkRequest { snapshot, applied, cursor });
 record!(StoreChunk { point, data, next });
 variants!(Repair {
     0 => Question(question),

@@ -150,7 +150,8 @@ impl<K: Kv> Repairs<K> {
         let damage = state.store.damage();
         let is_last_copy = is_last_copy(base);
         let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
-        let is_given_up = impairment.tolerance > Tolerance::Strict && !replacement.is_fetching();
+        let has_sound_copy = replacement.is_fetching() || questions.sound_peer.is_some();
+        let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
         DamageReport {
             is_unrepaired: is_given_up && (is_last_copy || !damage.awaits_sweep),
@@ -205,9 +206,15 @@ impl<K: Kv> Repairs<K> {
         out: &mut Output<Node>,
     ) -> bool {
         if let Some(peer) = self.questions.sound_peer.take() {
-            self.replacement.begin(now, peer);
+            self.replacement.begin(now, peer, base.state.point.index);
         }
+        let replaced = self.replacement.successes;
         let fetch_at = self.replacement.step(now, base, sharding, snapshots, out);
+        if self.replacement.successes > replaced {
+            // The open question and the answers so far were about the former store.
+            self.questions.asked = None;
+            self.questions.begin(base, out);
+        }
         let has_work = self.questions.step(now, fetch_at, base, sharding, out);
         if !self.questions.is_reported {
             self.replacement.failures = 0;
@@ -461,7 +468,14 @@ impl Questions {
                 true => tolerance,
                 false => Tolerance::Strict,
             };
+            let paused_upkeep = base.impairment.pauses_upkeep;
+            let paused_watches = base.impairment.pauses_watches;
             resume(base, sharding, for_entry, out);
+            if !is_new_round && base.state.point.index < entry {
+                // Nothing has changed, so that work would meet the same damage in every idle step.
+                base.impairment.pauses_upkeep |= paused_upkeep;
+                base.impairment.pauses_watches |= paused_watches;
+            }
         }
         let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
         if is_stuck && expect_engine(base.state.store.review_damage()) {

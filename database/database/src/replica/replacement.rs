@@ -90,11 +90,11 @@ impl<K: Kv> Replacement<K> {
         self.failures >= FAILURES_MAX
     }
 
-    /// Begins to fetch the store of a sound member, unless a transfer is under way.
-    pub fn begin(&mut self, now: Mono, sender: NodeId) {
+    /// Begins to fetch a store that is beyond the `applied` entry, unless a transfer is under way.
+    pub fn begin(&mut self, now: Mono, sender: NodeId, applied: Index) {
         let is_leader_sending = self.leader_chunk_at.is_some_and(|at| now.since(at) < LEADER_TIME);
         if self.fetch.is_none() && !is_leader_sending {
-            let request = ChunkRequest { snapshot: None, cursor: Bytes::new() };
+            let request = ChunkRequest { snapshot: None, applied, cursor: Bytes::new() };
             self.fetch = Some(Fetch { sender, request, sent: 0, due: now, early: None, passed: Index(0) });
         }
     }
@@ -133,8 +133,11 @@ impl<K: Kv> Replacement<K> {
             return None;
         }
         // A repeated first request gets the same snapshot, since the first answer may be on its
-        // way.
+        // way. But the snapshot of an abandoned transfer may be too old for a later one.
         if request.snapshot.is_none() {
+            if self.offers.get(&peer).is_some_and(|offer| offer.point.index <= request.applied) {
+                self.offers.remove(&peer);
+            }
             let new = || Offer { point: state.point.clone(), view: state.store.view(), until: now };
             self.offers.entry(peer).or_insert_with(new);
         }
@@ -189,7 +192,8 @@ impl<K: Kv> Replacement<K> {
             let index = chunk.point.index;
             match snapshots.install_repair(base, sharding, &fetch.request.cursor, chunk, out) {
                 Installation::Continues(cursor) => {
-                    fetch.request = ChunkRequest { snapshot: Some(index), cursor };
+                    fetch.request.snapshot = Some(index);
+                    fetch.request.cursor = cursor;
                     fetch.sent = 0;
                     fetch.due = now;
                 }

@@ -11,39 +11,55 @@ use synod_storage::mvcc::Operation;
 use crate::common::*;
 
 const MEMBERS: [NodeId; 3] = [ME, PEER, NodeId(3)];
+/// Far more than the work on such a small store needs.
+const IDLE_STEPS_MAX: u32 = 1_000;
 const TICK: Duration = Duration::from_millis(100);
 /// A little longer than all waits of one transfer.
 const ONE_TRANSFER: Duration = Duration::from_secs(40);
 
-/// Three replicas. The first one has lost its keys, and the others have applied the whole log.
+/// Three replicas. The first one has lost its keys, and the others are ahead of it.
 struct Group {
     replicas: Vec<Replica<MemoryKv>>,
     now: Mono,
+    /// Whether the first one has ever reported that nobody can supply its keys.
+    was_unrepaired: bool,
 }
 
-/// Four puts of one key, and a compaction of all but the last.
+/// Four puts of one key and a compaction of all but the last, and then the same again.
 fn log() -> Vec<Entry> {
-    let operations = std::iter::repeat_n(put("k", 0), 4).chain([Operation::Compact { revision: 5 }]);
+    let round = |revision| std::iter::repeat_n(put("k", 0), 4).chain([Operation::Compact { revision }]);
+    let operations = round(5).chain(round(9));
     (1..).zip(operations).map(|(index, operation)| entry(index, INTERNAL, Change::Store(operation))).collect()
 }
 
+/// A replica whose snapshots have several chunks.
+fn open_member(id: NodeId, engine: MemoryKv) -> Replica<MemoryKv> {
+    let config = changed(config(id, &MEMBERS), |it| it.chunk_bytes = 16);
+    Replica::open(config, engine).unwrap()
+}
+
 impl Group {
-    /// The damaged replica waits at the second entry, and has no later one.
+    /// The damaged replica waits at the second entry, and has no later one. The others have five.
     fn stalled() -> Group {
-        let open = |id, engine| Replica::open(config(id, &MEMBERS), engine).unwrap();
-        let mut replicas = Vec::from(MEMBERS.map(|id| open(id, MemoryKv::new())));
-        for sound in &mut replicas[1..] {
-            apply(sound, &log());
-            while sound.idle(Mono::ZERO, &mut Output::default()) {}
-        }
-        apply(&mut replicas[0], &log()[..1]);
-        // A restart empties the cache, which has the key too.
-        let mut damaged = open(ME, replicas.remove(0).into_engine());
-        damaged.engine_mut().damage_block(Space::Current, Span::ALL);
-        replicas.insert(0, damaged);
-        let mut group = Group { replicas, now: Mono::ZERO };
-        group.pass(&log()[1..2]);
+        let replicas = Vec::from(MEMBERS.map(|id| open_member(id, MemoryKv::new())));
+        let mut group = Group { replicas, now: Mono::ZERO, was_unrepaired: false };
+        group.stall(0);
         group
+    }
+
+    /// Begins the first replica anew, and lets it wait at the second of the five entries that follow
+    /// the first `skipped` ones.
+    fn stall(&mut self, skipped: usize) {
+        for sound in &mut self.replicas[1..] {
+            apply(sound, &log()[skipped..skipped + 5]);
+            while sound.idle(self.now, &mut Output::default()) {}
+        }
+        let mut replica = open_member(ME, MemoryKv::new());
+        apply(&mut replica, &log()[..=skipped]);
+        // A restart empties the cache, which has the key too.
+        self.replicas[0] = open_member(ME, replica.into_engine());
+        self.replicas[0].engine_mut().damage_block(Space::Current, Span::ALL);
+        self.pass(&log()[skipped + 1..skipped + 2]);
     }
 
     /// Gives the damaged replica further entries.
@@ -66,7 +82,13 @@ impl Group {
             let replica = &mut self.replicas[from.0 as usize - 1];
             let mut out = Output::default();
             replica.work(self.now, job, &mut out);
-            while replica.idle(self.now, &mut out) {}
+            self.was_unrepaired |= replica.damage().is_unrepaired;
+            let mut steps = 0;
+            while replica.idle(self.now, &mut out) {
+                steps += 1;
+                assert!(steps < IDLE_STEPS_MAX, "{from} is busy without any progress");
+                self.was_unrepaired |= replica.damage().is_unrepaired;
+            }
             for done in out.done {
                 if let Done::RepairMessage { to, message } = done {
                     jobs.push_back((to, Job::RepairMessage { from, message }));
@@ -78,6 +100,17 @@ impl Group {
     fn damage(&self) -> DamageReport {
         self.replicas[0].damage()
     }
+}
+
+#[test]
+fn damage_is_not_called_unrepaired_while_a_sound_member_can_replace_the_store() {
+    let mut group = Group::stalled();
+    group.wait(ONE_TRANSFER / 2);
+    assert!(group.damage().is_being_replaced);
+    group.pass(&log()[2..7]);
+    assert_eq!(group.damage().replaced, 1);
+    assert_eq!(group.damage().stalled_at, None);
+    assert!(!group.was_unrepaired);
 }
 
 #[test]
@@ -98,9 +131,30 @@ fn a_member_that_still_gets_entries_keeps_its_directory_and_takes_the_snapshot()
     group.wait(ONE_TRANSFER / 2);
     assert!(!group.damage().must_recover, "{:?}", group.damage());
     assert_eq!(group.damage().replaced, 0);
-    group.pass(&log()[3..]);
+    group.pass(&log()[3..5]);
     group.wait(TICK * 10);
     assert_eq!(group.damage().replaced, 1);
     assert!(!group.replicas[0].is_damaged());
     assert_eq!(group.replicas[0].view().hash().unwrap(), group.replicas[1].view().hash().unwrap());
+}
+
+#[test]
+fn a_later_transfer_does_not_get_the_snapshot_of_an_abandoned_one() {
+    let mut group = Group::stalled();
+    group.wait(TICK * 10);
+    assert!(group.damage().is_being_replaced);
+    group.stall(5);
+    group.pass(&log()[7..]);
+    group.wait(TICK * 10);
+    assert_eq!(group.damage().replaced, 1);
+    assert!(!group.was_unrepaired, "the first attempt has failed");
+}
+
+#[test]
+fn a_sweep_that_needs_the_lost_keys_rests_while_an_entry_waits() {
+    let mut group = Group::stalled();
+    group.stall(5);
+    group.wait(TICK * 30);
+    assert!(group.replicas[0].is_compacting());
+    assert!(group.damage().stalled_at.is_some());
 }
