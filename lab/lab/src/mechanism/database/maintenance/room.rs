@@ -82,6 +82,8 @@ pub struct Sample {
     swept: Revision,
     /// Whether the store has lost blocks, which take no room until they are repaired.
     has_gaps: bool,
+    /// Whether it has gaps, and some of its damage is in the history.
+    has_lost_history: bool,
 }
 
 /// Whether the world of a plan has quotas. Users raise alarms by hand, which would stop most runs.
@@ -124,6 +126,7 @@ impl Sample {
         let is_busy = replica.is_compacting() || replica.is_clearing() || self.usage.is_counting;
         self.exact = (!is_busy && !is_copying).then(|| held.clone());
         self.has_gaps = replica.is_damaged() && replica.damage().damage.has_gaps;
+        self.has_lost_history = self.has_gaps && replica.damage().damage.history > 0;
     }
 }
 
@@ -200,7 +203,7 @@ impl Room {
         // With shards, a hold may stop the sweep one revision early.
         let swept = sample.swept - Revision::from(sample.is_divided);
         // A compacted version whose successor is lost stays until the repair removes it.
-        let swept = if sample.has_gaps { 0 } else { swept };
+        let swept = if sample.has_lost_history { 0 } else { swept };
         let size = match &sample.exact {
             Some(held) => self.history.size(truth.revision(), swept, |key| held.contains(key)),
             None => self.history.size(truth.revision(), 0, |_| true),
