@@ -117,7 +117,12 @@ impl Checked {
             return Err(StartError::LogLost { path });
         }
         if is_stuck {
-            let text = refusal(config, &damage, &new_log);
+            let is_unreadable = matches!(self.log.damage, Some(LogError::Io { .. }));
+            let text = if is_unreadable {
+                unreadable_refusal(config, &damage)
+            } else {
+                refusal(config, &damage, &new_log)
+            };
             return Err(directory_error(&path)(io::Error::new(io::ErrorKind::InvalidData, text)));
         }
         if !is_lost {
@@ -161,6 +166,16 @@ impl Checked {
             ),
         }
     }
+}
+
+/// Why a single voter does not start after a read error. A forced start would be refused too.
+fn unreadable_refusal(config: &MemberConfig, damage: &str) -> String {
+    format!(
+        "{damage}. That segment may have acknowledged writes, and no other member votes. Nothing was changed. Try \
+         again when the disk works. If a sector stays bad, move the segment out of its folder and keep it, and put \
+         a copy with the same owner in its place (`dd conv=noerror,sync`). `synod salvage {}` saves what is sound",
+        config.data_dir.display()
+    )
 }
 
 /// Why a single voter does not start, and what its operator can do.

@@ -80,6 +80,13 @@ impl MemberConfig {
             .unwrap_or_default()
     }
 
+    /// The words for a member in a message. One that has never started has only its id.
+    #[doc(hidden)]
+    pub fn name_or_id(&self, id: u64) -> String {
+        let name = self.name_of(id);
+        if name.is_empty() { format!("{id:x}") } else { name }
+    }
+
     /// The members as the node lists them.
     #[doc(hidden)]
     pub fn listed(&self) -> BTreeMap<NodeId, ListedMember> {

@@ -102,10 +102,10 @@ fn explain(refusal: &ForceRefusal, config: &MemberConfig) -> String {
     match refusal {
         ForceRefusal::Behind(member) => format!(
             "{} has changes that this member lacks. Start this member without the flag, and restart that one with it",
-            config.name_of(member.0)
+            config.name_or_id(member.0)
         ),
         ForceRefusal::ShardMissing { shard, replicas } => {
-            let mut names: Vec<String> = replicas.iter().map(|id| config.name_of(id.0)).collect();
+            let mut names: Vec<String> = replicas.iter().map(|id| config.name_or_id(id.0)).collect();
             names.sort();
             format!(
                 "the keys of shard {shard} would be lost, because no member that runs has all of them. Its \

@@ -263,6 +263,7 @@ impl Report {
                 let (voters, working) = (self.voters().count(), self.working_voters());
                 format!("but the cluster needs {} of its {voters} voters, and has {working}", voters / 2 + 1)
             }
+            None if self.voters().count() == 1 => "but the only voter does not work".to_owned(),
             None => format!("but the cluster needs {} voting members", self.voters().count() / 2 + 1),
             Some(_) => "but none of them leads".to_owned(),
         }

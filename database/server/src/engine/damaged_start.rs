@@ -91,7 +91,7 @@ async fn ask_whether_spare(config: &MemberConfig, tls: &TlsOptions) -> Result<Me
 
 fn log_wait(config: &MemberConfig, damage: &StartError, needed: StillNeeded) {
     let until = match needed {
-        StillNeeded::Damaged(peer) => format!("{} has repaired its own damage", config.name_of(peer.0)),
+        StillNeeded::Damaged(peer) => format!("{} has repaired its own damage", config.name_or_id(peer.0)),
         StillNeeded::LastHolder => "each shard has another holder that runs".to_owned(),
         _ => "a majority of the voters has a leader and all its data".to_owned(),
     };

@@ -98,6 +98,18 @@ impl ForceInquiry {
         tokio::time::sleep(WARNING_TIME).await;
     }
 
+    /// The refusal for a member that cannot read its own log, with what the operator can do.
+    #[doc(hidden)]
+    pub fn unreadable_log(config: &MemberConfig) -> String {
+        format!(
+            "a segment in {} cannot be read, and may have acknowledged writes. The warning above names it. \
+             Nothing was changed. Try again when the disk works. To give up all writes from its first unreadable \
+             sector on, move the segment out of its folder and keep it, and put a copy with the same owner in \
+             its place (`dd conv=noerror,sync`)",
+            config.data_dir.join("member/wal").display()
+        )
+    }
+
     /// Frees the peer port.
     pub async fn close(self) {
         self.transport.shutdown().await;
@@ -178,13 +190,7 @@ impl ForceInquiry {
                  Once it serves, perhaps no flag is needed. To give up the writes that only {0} has, stop it first",
                 self.name_of(peer)
             ),
-            Objection::UnreadableLog => format!(
-                "a segment in {} cannot be read, and may have acknowledged writes. The warning above names it. \
-                 Nothing was changed. Try again when the disk works. To give up all writes from its first unreadable \
-                 sector on, move the segment out of its folder and keep it, and put a copy with the same owner in \
-                 its place (`dd conv=noerror,sync`)",
-                self.config.data_dir.join("member/wal").display()
-            ),
+            Objection::UnreadableLog => Self::unreadable_log(&self.config),
             other => format!("{other:?}"),
         }
     }
@@ -220,7 +226,7 @@ impl ForceInquiry {
     }
 
     fn name_of(&self, id: NodeId) -> String {
-        self.config.name_of(id.0)
+        self.config.name_or_id(id.0)
     }
 
     fn url_of(&self, id: NodeId) -> &str {

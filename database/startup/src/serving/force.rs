@@ -31,6 +31,13 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     }
     let member = member(config)?;
     let read = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
+    // A single member has nobody to ask, but its own error may pass too.
+    if is_alone(&member) && read()?.is_waiting {
+        return Err(Failure::usage(format!(
+            "--force-new-cluster: {}",
+            ForceInquiry::unreadable_log(&member)
+        )));
+    }
     let survivors = unless_refused(config, &member, read, || {
         let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
         force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
@@ -38,11 +45,15 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     })?;
     Ok(Some(if survivors.is_empty() {
         "--force-new-cluster: this member is now the only member of its cluster. Remove the flag, and \
-         check its data. Then delete the data directories of the other members, and add them again"
+         check its data with `synod scrub`. If it is damaged, the other members may have the only sound \
+         copy, so take the lost keys from there first. Then delete the data directories of the other \
+         members, and add them again"
     } else {
         "--force-new-cluster: this member is now the only voter. The other members that run stay in the \
-         cluster, and get votes when they have caught up. Remove the flag, and check the data. Then delete \
-         the data directories of the members that `synod member list` lacks, and add them again"
+         cluster, and get votes when they have caught up. Remove the flag, and check the data with \
+         `synod scrub --cluster`. If it is damaged, a member that was left out may have the only sound \
+         copy, so take the lost keys from there first. Then delete the data directories of the members that \
+         `synod member list` lacks, and add them again"
     }))
 }
 
@@ -93,7 +104,7 @@ fn unless_refused<T>(
     force: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     // No other member can have any data.
-    if member.members.iter().all(|other| other.id == member.member_id) {
+    if is_alone(member) {
         return force();
     }
     // Its thread answers the other members while this one works on the disk.
@@ -126,6 +137,10 @@ fn unless_refused<T>(
     // A look-up of a lost member's name may still hang.
     runtime.shutdown_background();
     forced
+}
+
+fn is_alone(member: &MemberConfig) -> bool {
+    member.members.iter().all(|other| other.id == member.member_id)
 }
 
 /// Fails if another member runs etcd, which does not tell the end of its log on its peer port.

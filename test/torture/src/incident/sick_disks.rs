@@ -17,7 +17,7 @@ use super::disk_fault::{DiskFault, Scope, Target};
 use super::judges::last_copy::{judge_answer, judge_disks};
 use super::judges::truth::GRACE;
 use super::keys::{self, Family};
-use super::site::{Site, run};
+use super::site::{STEP_MAX, Site, run};
 use crate::damage::{files_below, flip};
 use crate::disks::Disks;
 use crate::read_errors::{ReadError, Unreadable};
@@ -163,6 +163,9 @@ impl Site {
             self.kill(hit);
             self.begin_errors(hit, error, target).await?;
         }
+        if target == Target::Log && self.layout.members == 1 {
+            self.force_past_errors(hit[0]).await?;
+        }
         self.start_each(hit).await?;
         self.watch(SPELL).await?;
         if target == Target::Values && hit.len() < self.layout.members {
@@ -173,6 +176,15 @@ impl Site {
             );
         }
         self.end_errors().await
+    }
+
+    /// The errors may pass, so even a member without peers must not give up the end of its log.
+    async fn force_past_errors(&mut self, one: usize) -> anyhow::Result<()> {
+        self.start_forced(one).await?;
+        let refusal = self.refusal(one, STEP_MAX).await?;
+        ensure!(refusal.is_some(), "{} was forced although it cannot read its log", self.name(one));
+        self.shared.count("forced starts refused");
+        Ok(())
     }
 
     async fn begin_errors(&mut self, hit: &[usize], error: ReadError, target: Target) -> anyhow::Result<()> {

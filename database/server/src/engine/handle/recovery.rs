@@ -64,6 +64,6 @@ impl MemberHandle {
     /// A name that all members give a member, also those whose store is empty.
     fn name_of(&self, id: NodeId) -> String {
         let published = self.shared.members.state().attributes.get(&id).map(|known| known.name.clone());
-        published.unwrap_or_else(|| self.config.name_of(id.0))
+        published.unwrap_or_else(|| self.config.name_or_id(id.0))
     }
 }

@@ -198,7 +198,11 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
-        (true, true) if is_only_past(report) && damage.awaits_compaction && !report.is_follower => {
+        (true, true) if is_only_past(report) && damage.awaits_compaction && report.is_follower => {
+            "The newest versions are sound, but keys were changed while they could not be read, so only a \
+             compaction ends this. It comes from the cluster that this one follows"
+        }
+        (true, true) if is_only_past(report) && damage.awaits_compaction => {
             "The newest versions are sound, but keys were changed while they could not be read, so only a \
              compaction ends this. Put any key, and compact up to its revision"
         }
@@ -226,8 +230,9 @@ fn describe(report: &DamageReport) -> Option<String> {
              Failing that, overwrite or delete the keys"
         }
         (true, true) => {
-            "There is no other copy. The keys come back if their file can be read again. If it cannot, \
-             overwrite or delete the keys, or stop the member and run `synod salvage`"
+            "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
+             keys come back if their file can be read again. If it cannot, overwrite or delete the keys, or \
+             stop the member and run `synod salvage`"
         }
     };
     is_damaged(report).then(|| format!("{what}{stalled}. {next}"))
@@ -272,7 +277,16 @@ mod tests {
         report.damage.history = 1;
         assert!(describe(&report).unwrap().contains("if its file can be read again"));
         report.damage.awaits_compaction = true;
-        assert!(describe(&report).unwrap().contains("only a compaction ends this"));
+        assert!(describe(&report).unwrap().contains("only a compaction ends this. Put any key"));
+        report.is_follower = true;
+        assert!(describe(&report).unwrap().contains("only a compaction ends this. It comes from"));
+    }
+
+    #[test]
+    fn an_examination_that_may_not_end_names_the_disk() {
+        let mut report = DamageReport::default();
+        report.damage.has_bad_blocks = true;
+        assert!(describe(&report).unwrap().ends_with("check the disk"));
     }
 
     #[test]
