@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
+use synod_database::raft::Mode;
 use synod_database::replica::DamageReport;
 use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
@@ -217,10 +218,15 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
     // Only a leader sends entries, even if the log of a follower reaches further back.
     let leads = |node: &NodeId| view.node(*node).is_some_and(|it| it.raft().is_established());
-    let has_leader = damaged.iter().any(leads);
-    let senders = damaged.iter().filter(|node| !has_leader || leads(node));
+    let leader = damaged.iter().find(|node| leads(node)).and_then(|node| view.node(*node));
+    let senders = damaged.iter().filter(|node| leader.is_none() || leads(node));
     let base = senders.filter_map(log).map(|log| log.base().index).min();
-    let needs_snapshot = |node| log(node).is_some_and(|log| Some(log.last().index) < base);
+    let needs_snapshot = |node: &NodeId| {
+        // A log that reaches beyond the base may end in entries of a former leader.
+        let progress = leader.and_then(|it| it.raft().progress()?.get(node));
+        let is_offered_one = progress.is_some_and(|it| matches!(it.mode, Mode::Snapshot(_)));
+        is_offered_one || log(node).is_some_and(|log| Some(log.last().index) < base)
+    };
     let waits = replicas().any(|replica| replica.damage().stalled_at.is_some());
     if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
         return true;

@@ -218,6 +218,9 @@ impl DatabaseSubject {
         if let Some(violation) = self.violation.take() {
             return Err(violation);
         }
+        if self.rot.as_ref().is_some_and(|rot| rot.hides_values) {
+            self.watchers.unreadable_through = self.oracle.revision();
+        }
         let is_tick_due = std::mem::take(&mut self.is_tick_due);
         if is_tick_due {
             self.driver.tick(view);
@@ -225,9 +228,6 @@ impl DatabaseSubject {
                 truth.look(view, &self.operator.members);
             }
             if let Some(rot) = &mut self.rot {
-                if rot.hides_values {
-                    self.watchers.unreadable_through = self.oracle.revision();
-                }
                 rot.tick(view, &self.operator.members, self.recovery.is_some(), &mut self.driver, clients);
             }
             let probes = self.judge.as_mut().map(|judge| judge.look(view, &mut self.pool)).transpose()?;
