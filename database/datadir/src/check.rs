@@ -173,7 +173,8 @@ fn unreadable_refusal(config: &MemberConfig, damage: &str) -> String {
     format!(
         "{damage}. That segment may have acknowledged writes, and no other member votes. Nothing was changed. Try \
          again when the disk works. If a sector stays bad, move the segment out of its folder and keep it, and put \
-         a copy with the same owner in its place (`dd conv=noerror,sync`). `synod salvage {}` saves what is sound",
+         a copy with the same owner in its place (`dd conv=noerror,sync`). The next start then says which \
+         writes are missing. `synod salvage {}` saves what is sound",
         config.data_dir.display()
     )
 }

@@ -182,7 +182,11 @@ impl Site {
     async fn force_past_errors(&mut self, one: usize) -> anyhow::Result<()> {
         self.start_forced(one).await?;
         let refusal = self.refusal(one, STEP_MAX).await?;
-        ensure!(refusal.is_some(), "{} was forced although it cannot read its log", self.name(one));
+        let refusal = refusal.with_context(|| format!("{} was forced without its log", self.name(one)))?;
+        ensure!(
+            refusal.contains(".wal") || refusal.contains("/wal"),
+            "the refusal does not name the log: {refusal}"
+        );
         self.shared.count("forced starts refused");
         Ok(())
     }

@@ -81,8 +81,8 @@ impl MemberHandle {
         // After the cure, the result of a scrub from before it must not refuse the next attempt.
         self.shared.scrubs.forget_for_voter();
         Err(RequestError::Refused(
-            "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite or delete \
-             the damaged keys and compact the history, until `synod status` shows no damage"
+            "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite a lost \
+             value, delete a lost range of keys as a whole, and compact the history, until `synod status` shows no damage"
                 .to_owned(),
         ))
     }
