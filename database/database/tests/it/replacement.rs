@@ -23,6 +23,8 @@ struct Group {
     now: Mono,
     /// Whether the first one has ever reported that nobody can supply its keys.
     was_unrepaired: bool,
+    /// A replica that gets no messages.
+    silent: Option<NodeId>,
 }
 
 /// Four puts of one key and a compaction of all but the last, and then the same again.
@@ -42,7 +44,7 @@ impl Group {
     /// The damaged replica waits at the second entry, and has no later one. The others have five.
     fn stalled() -> Group {
         let replicas = Vec::from(MEMBERS.map(|id| open_member(id, MemoryKv::new())));
-        let mut group = Group { replicas, now: Mono::ZERO, was_unrepaired: false };
+        let mut group = Group { replicas, now: Mono::ZERO, was_unrepaired: false, silent: None };
         group.stall(0);
         group
     }
@@ -89,8 +91,11 @@ impl Group {
                 assert!(steps < IDLE_STEPS_MAX, "{from} is busy without any progress");
                 self.was_unrepaired |= replica.damage().is_unrepaired;
             }
+            self.was_unrepaired |= replica.damage().is_unrepaired;
             for done in out.done {
-                if let Done::RepairMessage { to, message } = done {
+                if let Done::RepairMessage { to, message } = done
+                    && self.silent != Some(to)
+                {
                     jobs.push_back((to, Job::RepairMessage { from, message }));
                 }
             }
@@ -107,6 +112,9 @@ fn damage_is_not_called_unrepaired_while_a_sound_member_can_replace_the_store() 
     let mut group = Group::stalled();
     group.wait(ONE_TRANSFER / 2);
     assert!(group.damage().is_being_replaced);
+    // A question about the damaged store is then still open when the transfer ends.
+    group.silent = Some(PEER);
+    group.wait(TICK * 30);
     group.pass(&log()[2..7]);
     assert_eq!(group.damage().replaced, 1);
     assert_eq!(group.damage().stalled_at, None);
