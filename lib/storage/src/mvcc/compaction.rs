@@ -161,6 +161,12 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
+    /// Does the sweep's work for a restored change, if the sweep has passed its place.
+    pub(super) fn sweep_if_passed(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
+        let next = self.sweep_from.clone().unwrap_or_else(|| self.state.swept.key());
+        if change.log_key < next { self.forget_before(change) } else { Ok(()) }
+    }
+
     /// Removes the version before `change`, and the change itself if it cannot be watched any more.
     fn forget_before(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         let watchable = change.position.main == self.state.compacted;

@@ -44,6 +44,7 @@ mod repair;
 mod repair_messages;
 mod repair_originals;
 mod repair_progress;
+mod repair_walk;
 mod retention;
 mod salvage;
 mod sizes;

@@ -21,7 +21,7 @@
 //!
 //! # Guarantees
 //! The size never includes more than etcd would store, except for history that a hold keeps
-//! (`retention.rs`), and for compacted versions whose successors were lost (`repair.rs`).
+//! (`retention.rs`), and, until the repair, for compacted versions whose successors were lost.
 //!
 //! It is too low while the store is being counted, while range tombstones are expanded, and while
 //! compacted history is being removed: new data is then assumed to take the place of that history,

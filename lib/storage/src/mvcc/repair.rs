@@ -42,16 +42,15 @@ use super::{
     },
     repair_messages::{Answer, Question, Wanted, fingerprint},
     repair_originals::OriginalKeys,
-    repair_progress::{Fill, PointerSearch, Walk},
+    repair_progress::{Fill, PointerSearch},
     state::State,
-    versions::version_at,
 };
 use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span, before, successor};
 
 /// The entries that a step reads, and that a question lists.
-const STEP_ENTRIES: usize = 1_024;
+pub(super) const STEP_ENTRIES: usize = 1_024;
 /// The most versions in a question.
-const VERSIONS_MAX: usize = 256;
+pub(super) const VERSIONS_MAX: usize = 256;
 
 /// What a step of the repair has done.
 #[doc(hidden)]
@@ -259,8 +258,6 @@ impl<K: Kv> Store<K> {
         if is_complete {
             self.forget_unrestored(&span)?;
             self.close_keys(&span);
-            // The attachments and the history may have waited for these keys.
-            self.repair.postponed.0.retain(|gap| gap.space == Space::Current);
         }
         self.repair.has_read_originals = span.end.is_none();
         self.repair.next_original = span.end.unwrap_or_default();
@@ -559,6 +556,8 @@ impl<K: Kv> Store<K> {
         let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
         self.counts.recount(&mut self.overlay, span);
         self.overlay.ignored = ignored;
+        // The attachments and the history may have waited for these keys.
+        self.repair.postponed.0.retain(|gap| gap.space == Space::Current);
     }
 
     fn restore_attachments(&mut self) -> Result<bool, StoreError> {
@@ -670,103 +669,9 @@ impl<K: Kv> Store<K> {
             }
             None => (expanded, LoggedChange::encode_delete(pointer.unwrap_or(COMPACTED_VERSION), &[])),
         };
-        self.overlay.put(Space::Log, log_key, entry);
+        self.overlay.put(Space::Log, log_key.clone(), entry.clone());
         self.restored += 1;
-        Ok(())
-    }
-
-    /// Restores the milestones of the next changes, and asks for the versions to which they point.
-    fn walk_history(&mut self, held: &[Span]) -> Result<bool, StoreError> {
-        let compacted = self.state.compacted;
-        let gaps = self.overlay.gaps.iter().filter(|gap| matches!(gap.space, Space::Past | Space::Milestone));
-        let gaps = Vec::from_iter(gaps.filter(|gap| gap.until <= compacted).cloned());
-        if !gaps.iter().any(|gap| self.repair.is_due(gap)) {
-            return Ok(false);
-        }
-        let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
-        let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
-        let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
-        let rest = Span { start: walk.next.clone().max(revisions(compacted, compacted).start), end: None };
-        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
-        let (mut wanted, mut next) = (Vec::new(), None);
-        for entry in entries.collect::<Result<Vec<_>, _>>()? {
-            let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
-            next = Some(successor(&change.log_key));
-            if held.iter().any(|span| span.contains(&change.key)) {
-                wanted.extend(self.follow_pointer(&change)?);
-            }
-            if wanted.len() == VERSIONS_MAX {
-                break;
-            }
-        }
-        match next {
-            None if walk.is_complete => match self.remove_orphans(&walk, held)? {
-                Some(next_swept) => self.repair.walk = Some(Walk { next_swept, ..walk }),
-                None => {
-                    gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span));
-                    // The walk has restored nothing that only compacted history needs.
-                    self.record_base(&Span::ALL, compacted)?;
-                }
-            },
-            None => self.repair.postponed.0.extend(gaps),
-            Some(next) => {
-                // After an answer the step is repeated, for what that has left out.
-                (walk.next, walk.after_step) =
-                    if wanted.is_empty() { (next, None) } else { (walk.next, Some(next)) };
-                self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
-                self.repair.walk = Some(walk);
-            }
-        }
-        Ok(true)
-    }
-
-    /// Removes the next compacted versions that the sweep has left in `Log`, because the changes
-    /// that superseded them were lost. Returns where to continue, if there may be more.
-    fn remove_orphans(&mut self, walk: &Walk, held: &[Span]) -> Result<Option<Bytes>, StoreError> {
-        let State { compacted, swept, .. } = self.state;
-        // With other gaps, the version of a key at the compacted revision is not known.
-        if self.overlay.gaps.iter().any(|gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap)) {
-            return Ok(None);
-        }
-        let rest = Span { start: walk.next_swept.clone(), ..revisions(0, compacted.min(swept.main)) };
-        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
-        let mut next = None;
-        for entry in entries.collect::<Result<Vec<_>, _>>()? {
-            let LoggedChange { key, log_key, position, .. } =
-                LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
-            next = Some(successor(&log_key));
-            let is_unused_at = |revision| {
-                let found = self.overlay.live().without_values(|reader| version_at(reader, &key, revision));
-                found.is_ok_and(|found| found.is_none_or(|version| version.position != position))
-            };
-            // A hold keeps the history from the oldest revision on.
-            if held.iter().any(|span| span.contains(&key))
-                && is_unused_at(compacted)
-                && is_unused_at(self.state.oldest())
-            {
-                self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
-            }
-        }
-        Ok(next)
-    }
-
-    /// Restores the milestone of a change. Returns its previous version if that is missing.
-    fn follow_pointer(&mut self, change: &LoggedChange) -> Result<Option<Wanted>, StoreError> {
-        let Some(pointer) = change.previous else { return Ok(None) };
-        let (milestone, at) = (milestone_key(&change.key, change.position), pointer.position.key());
-        if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
-            self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
-        }
-        let space = if pointer.in_past { Space::Past } else { Space::Log };
-        let is_needed =
-            change.position.main > self.state.compacted || revision_of(&at) == change.position.main;
-        let is_missing = is_needed
-            && pointer != COMPACTED_VERSION
-            && self.overlay.gaps.contains(Space::Past, &at)
-            // A change in a gap of `Log` comes with its own pointer.
-            && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &at))
-            && self.overlay.get_head(space, &at)?.is_none();
-        Ok(is_missing.then(|| Wanted { space, key: change.key.clone(), position: pointer.position }))
+        self.sweep_if_passed(&LoggedChange::decode((log_key, entry)).map_err(damaged(Space::Log))?)
     }
 
     /// The number of entries that answers have restored since the last call.

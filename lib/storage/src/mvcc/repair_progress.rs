@@ -55,6 +55,8 @@ pub(super) struct Walk {
     pub is_complete: bool,
     /// The next of the swept changes, among which it looks for orphans at its end.
     pub next_swept: Bytes,
+    /// Whether one of these has a key that may be missing, and cannot be judged before its repair.
+    pub awaits_keys: bool,
 }
 
 impl Repair {

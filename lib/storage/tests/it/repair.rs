@@ -9,7 +9,7 @@ use synod_storage::{
     mvcc::*,
 };
 
-use crate::common::{Random, apply, put, quick_directory, reading, recount, sweep};
+use crate::common::{Random, apply, put, quick_directory, reading, sweep};
 
 const KEYS: u64 = 24;
 const LEASES: i64 = 3;
@@ -170,6 +170,8 @@ fn run<K: Kv>(
             0 | 1 => harm(&mut store, &mut random),
             2..5 => _ = unless_damaged(store.compact_step(1 + random.below(6) as usize)),
             5..9 => _ = repair_step(&mut store, Some(&peer)),
+            // The peer does not answer for a while.
+            11 if seed % 3 == 2 => (0..8).for_each(|_| _ = repair_step(&mut store, None)),
             9 => _ = compare(&store.view(), &sound.view(), &mut random),
             10 => {
                 // Damage in the small spaces can be repaired only from memory.
@@ -198,7 +200,7 @@ fn run<K: Kv>(
     assert!(found == history(&sound.view()), "seed {seed}: the events differ");
     // A count begins anew if its old snapshot has a damaged table.
     while unless_damaged(store.count_step(1_000)) != Some(Sweep::Done) {}
-    assert!(store.quota_bytes() <= recount(&store.view()) * 2 + 1_000, "seed {seed}: the size has drifted");
+    assert_eq!(store.quota_bytes(), sound.quota_bytes(), "seed {seed}: the quota counts another size");
     restored + store.take_restored()
 }
 
@@ -481,8 +483,8 @@ fn restored_keys_count_for_the_quota_after_a_restart() {
     assert_eq!(open(store.into_engine()).quota_bytes(), peer.quota_bytes());
 }
 
-#[test]
-fn a_repair_removes_the_compacted_versions_whose_successors_were_lost() {
+/// A store that has swept past a lost block of its changes, and a sound one.
+fn with_an_orphan() -> [Store<MemoryKv>; 2] {
     let mut store = open(MemoryKv::new());
     let mut peer = open(MemoryKv::new());
     for store in [&mut store, &mut peer] {
@@ -500,9 +502,26 @@ fn a_repair_removes_the_compacted_versions_whose_successors_were_lost() {
     sweep(&mut peer, 100);
     while store.count_step(100).unwrap() == Sweep::Unfinished {}
     assert!(store.quota_bytes() > peer.quota_bytes());
-    while store.is_damaged() {
-        assert!(repair_step(&mut store, Some(&peer)));
-    }
+    [store, peer]
+}
+
+fn quota_bytes_after_repair(store: &mut Store<MemoryKv>, peer: &mut Store<MemoryKv>) -> u64 {
+    repair(store, peer);
     while store.count_step(100).unwrap() == Sweep::Unfinished {}
-    assert_eq!(store.quota_bytes(), peer.quota_bytes());
+    store.quota_bytes()
+}
+
+#[test]
+fn a_repair_removes_the_compacted_versions_whose_successors_were_lost() {
+    let [mut store, mut peer] = with_an_orphan();
+    assert_eq!(quota_bytes_after_repair(&mut store, &mut peer), peer.quota_bytes());
+}
+
+#[test]
+fn an_orphan_is_removed_when_its_lost_key_is_back() {
+    let [mut store, mut peer] = with_an_orphan();
+    store.engine_mut().damage_block(Space::Current, Span::ALL);
+    store.engine().scrub();
+    while repair_step(&mut store, None) {}
+    assert_eq!(quota_bytes_after_repair(&mut store, &mut peer), peer.quota_bytes());
 }

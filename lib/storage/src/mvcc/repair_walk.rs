@@ -1,0 +1,127 @@
+//! Closes the gaps of `Past` and `Milestone` with a walk over `Log` (`repair.rs`).
+//!
+//! The walk follows the pointer of every change that is not compacted. At its end it removes the
+//! *orphans* of `Log`: compacted versions that the sweep has left, because the changes that
+//! superseded them were lost. The quota would count them for ever. Orphans in `Past` stay, because
+//! they have no key by which to judge them. The quota does not count those.
+
+use bytes::Bytes;
+
+use super::{
+    Store, StoreError,
+    gaps::{Gap, revision_of, revisions},
+    import::COMPACTED_VERSION,
+    record::{LoggedChange, damaged, milestone_key},
+    repair::{STEP_ENTRIES, VERSIONS_MAX},
+    repair_messages::{Question, Wanted},
+    repair_progress::Walk,
+    state::State,
+    versions::version_at,
+};
+use crate::kv::{Direction, Kv, Reader as _, Space, Span, successor};
+
+impl<K: Kv> Store<K> {
+    /// Restores the milestones of the next changes, and asks for the versions to which they point.
+    pub(super) fn walk_history(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let compacted = self.state.compacted;
+        let gaps = self.overlay.gaps.iter().filter(|gap| matches!(gap.space, Space::Past | Space::Milestone));
+        let gaps = Vec::from_iter(gaps.filter(|gap| gap.until <= compacted).cloned());
+        if !gaps.iter().any(|gap| self.repair.is_due(gap)) {
+            return Ok(false);
+        }
+        let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
+        let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
+        let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
+        let rest = Span { start: walk.next.clone().max(revisions(compacted, compacted).start), end: None };
+        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
+        let (mut wanted, mut next) = (Vec::new(), None);
+        for entry in entries.collect::<Result<Vec<_>, _>>()? {
+            let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            next = Some(successor(&change.log_key));
+            if held.iter().any(|span| span.contains(&change.key)) {
+                wanted.extend(self.follow_pointer(&change)?);
+            }
+            if wanted.len() == VERSIONS_MAX {
+                break;
+            }
+        }
+        match next {
+            None if walk.is_complete => self.end_walk(walk, held)?,
+            None => self.repair.postponed.0.extend(gaps),
+            Some(next) => {
+                // After an answer the step is repeated, for what that has left out.
+                (walk.next, walk.after_step) =
+                    if wanted.is_empty() { (next, None) } else { (walk.next, Some(next)) };
+                self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+                self.repair.walk = Some(walk);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Restores the milestone of a change. Returns its previous version if that is missing.
+    fn follow_pointer(&mut self, change: &LoggedChange) -> Result<Option<Wanted>, StoreError> {
+        let Some(pointer) = change.previous else { return Ok(None) };
+        let (milestone, at) = (milestone_key(&change.key, change.position), pointer.position.key());
+        if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
+            self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
+        }
+        let space = if pointer.in_past { Space::Past } else { Space::Log };
+        let is_needed =
+            change.position.main > self.state.compacted || revision_of(&at) == change.position.main;
+        let is_missing = is_needed
+            && pointer != COMPACTED_VERSION
+            && self.overlay.gaps.contains(Space::Past, &at)
+            // A change in a gap of `Log` comes with its own pointer.
+            && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &at))
+            && self.overlay.get_head(space, &at)?.is_none();
+        Ok(is_missing.then(|| Wanted { space, key: change.key.clone(), position: pointer.position }))
+    }
+
+    /// Removes the next orphans, and closes the walk's gaps after the last one.
+    fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
+        // The walk has restored nothing that only compacted history needs, so no hold can use that.
+        self.record_base(&Span::ALL, self.state.compacted)?;
+        // Such a gap hides the versions at the compacted revision, and ends with a walk of its own.
+        let is_walked_later =
+            |gap: &Gap| matches!(gap.space, Space::Log | Space::Milestone) && !walk.gaps.contains(gap);
+        if !self.overlay.gaps.iter().any(is_walked_later) && self.remove_orphans(&mut walk, held)? {
+            self.repair.walk = Some(walk);
+            return Ok(());
+        }
+        for gap in walk.gaps {
+            if gap.space == Space::Past && walk.awaits_keys {
+                self.repair.postponed.0.push(gap);
+            } else {
+                self.overlay.gaps.close(gap.space, &gap.span);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the orphans among the next swept changes. Returns whether there were any changes.
+    fn remove_orphans(&mut self, walk: &mut Walk, held: &[Span]) -> Result<bool, StoreError> {
+        let State { compacted, swept, .. } = self.state;
+        let rest = Span { start: walk.next_swept.clone(), ..revisions(0, compacted.min(swept.main)) };
+        let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        let has_changes = !entries.is_empty();
+        for entry in entries {
+            let LoggedChange { key, log_key, position, .. } =
+                LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            walk.next_swept = successor(&log_key);
+            if !held.iter().any(|span| span.contains(&key)) {
+                continue;
+            }
+            if self.overlay.gaps.contains(Space::Current, &key) {
+                walk.awaits_keys = true;
+                continue;
+            }
+            let found = self.overlay.live().without_values(|reader| version_at(reader, &key, compacted));
+            if found.is_ok_and(|found| found.is_none_or(|version| version.position != position)) {
+                self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
+            }
+        }
+        Ok(has_changes)
+    }
+}
