@@ -168,13 +168,17 @@ impl Checked {
     }
 }
 
+/// The advice for a segment of the log that has an unreadable sector.
+#[doc(hidden)]
+pub const COPY_READABLE_SECTORS: &str = "move the segment out of its folder and keep it, and put a copy with the \
+                                         same owner in its place (`dd conv=noerror,sync`)";
+
 /// Why a single voter does not start after a read error. A forced start would be refused too.
 fn unreadable_refusal(config: &MemberConfig, damage: &str) -> String {
     format!(
         "{damage}. That segment may have acknowledged writes, and no other member votes. Nothing was changed. Try \
-         again when the disk works. If a sector stays bad, move the segment out of its folder and keep it, and put \
-         a copy with the same owner in its place (`dd conv=noerror,sync`). The next start then says which \
-         writes are missing. `synod salvage {}` saves what is sound",
+         again when the disk works. If a sector stays bad, {COPY_READABLE_SECTORS}. The next start then says \
+         which writes are missing. `synod salvage {}` saves what is sound",
         config.data_dir.display()
     )
 }

@@ -268,4 +268,17 @@ mod tests {
         assert!(damage("").may_pass());
         assert!(!damage("clustex").may_pass());
     }
+
+    #[test]
+    fn a_member_without_a_name_is_called_by_its_id() {
+        let member = |id, name: &str| PeerMember {
+            id,
+            name: name.to_owned(),
+            urls: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let config =
+            MemberConfig::of_directory(PathBuf::new(), 1, 1, vec![member(1, "n1"), member(0xab, "")]);
+        assert_eq!([1, 0xab, 0xcd].map(|id| config.name_or_id(id)), ["n1", "ab", "cd"]);
+    }
 }

@@ -50,7 +50,7 @@ mod timed_kv;
 
 use std::any::Any;
 
-pub use check::check_directory;
+pub use check::{COPY_READABLE_SECTORS, check_directory};
 pub use config::{MemberConfig, PeerMember, StartError};
 pub use defragment::defragment_offline;
 pub use force::{Survivors, data_to_force, force_new_cluster, force_new_cluster_with};

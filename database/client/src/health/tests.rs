@@ -66,6 +66,12 @@ fn observers_count_for_no_majority() {
 }
 
 #[test]
+fn a_single_voter_that_does_not_work_is_named_as_the_cause() {
+    let report = Report::new(vec![member(1, silent())], Vec::new());
+    assert_eq!(report.sentence(), "Unhealthy: 0 of 1 members answer, but the only voter does not work.");
+}
+
+#[test]
 fn the_sentence_says_how_many_may_fail() {
     let table = [
         (

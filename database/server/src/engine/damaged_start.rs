@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod_database::guard::{StillNeeded, check_spare};
 use synod_datadir::membership::Membership;
-use synod_datadir::{MemberConfig, StartError, check_directory, set_aside};
+use synod_datadir::{COPY_READABLE_SECTORS, MemberConfig, StartError, check_directory, set_aside};
 use synod_machine::NodeId;
 use synod_transport::{ListenOptions, TlsOptions};
 use tokio::runtime::Handle;
@@ -96,11 +96,8 @@ fn log_wait(config: &MemberConfig, damage: &StartError, needed: StillNeeded) {
         _ => "a majority of the voters has a leader and all its data".to_owned(),
     };
     let remedy = match damage {
-        StartError::Log(_) => {
-            ". Or move the segment out of its folder and keep it, put a copy of its readable sectors in its place \
-             (`dd conv=noerror,sync`), and start the member again"
-        }
-        _ => "",
+        StartError::Log(_) => format!(". Or {COPY_READABLE_SECTORS}. Then start the member again"),
+        _ => String::new(),
     };
     tracing::error!(
         %damage,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod_database::guard::{Objection, PeerData, as_known_to, check_force};
 use synod_datadir::membership::Membership;
-use synod_datadir::{MemberConfig, StartError};
+use synod_datadir::{COPY_READABLE_SECTORS, MemberConfig, StartError};
 use synod_machine::NodeId;
 use synod_transport::{ListenOptions, TlsOptions, Transport};
 use tokio::runtime::Handle;
@@ -104,8 +104,7 @@ impl ForceInquiry {
         format!(
             "a segment in {} cannot be read, and may have acknowledged writes. The warning above names it. \
              Nothing was changed. Try again when the disk works. To give up all writes from its first unreadable \
-             sector on, move the segment out of its folder and keep it, and put a copy with the same owner in \
-             its place (`dd conv=noerror,sync`)",
+             sector on, {COPY_READABLE_SECTORS}",
             config.data_dir.join("member/wal").display()
         )
     }
