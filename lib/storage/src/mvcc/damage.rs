@@ -18,6 +18,7 @@ use super::{
     damage_record::{KeptValues, RESIDENT, Tolerance, VALUES_KEY},
     deletions::Deletions,
     gaps::{GAPS_KEY, Gap, Gaps, revision_of, revisions},
+    repair_progress::Repair,
     state::{STATE_KEY, State},
 };
 use crate::kv::{
@@ -275,7 +276,7 @@ impl<K: Kv> Store<K> {
         overlay.set_gaps(gaps);
         overlay.has_originals = overlay.engine.originals() > 0;
         records.into_iter().for_each(|key| overlay.remove(Space::Meta, key));
-        self.repair = Default::default();
+        self.repair = Repair { has_orphans: self.repair.has_orphans, ..Repair::default() };
         // A count that is under way reads the lost blocks.
         self.restart_count()?;
         // The originals are released by the flushed gaps.

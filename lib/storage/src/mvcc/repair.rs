@@ -558,6 +558,7 @@ impl<K: Kv> Store<K> {
         self.overlay.ignored = ignored;
         // The attachments and the history may have waited for these keys.
         self.repair.postponed.0.retain(|gap| gap.space == Space::Current);
+        self.walk_again_for_orphans();
     }
 
     fn restore_attachments(&mut self) -> Result<bool, StoreError> {

@@ -25,6 +25,8 @@ pub(super) struct Repair {
     pub next_original: Bytes,
     pub has_read_originals: bool,
     pub search: Option<PointerSearch>,
+    /// Whether the last walk could not look for orphans.
+    pub has_orphans: bool,
 }
 
 /// A walk over `Log` for the pointers to compacted versions whose values cannot be read.
@@ -55,8 +57,6 @@ pub(super) struct Walk {
     pub is_complete: bool,
     /// The next of the swept changes, among which it looks for orphans at its end.
     pub next_swept: Bytes,
-    /// Whether one of these has a key that may be missing, and cannot be judged before its repair.
-    pub awaits_keys: bool,
 }
 
 impl Repair {

@@ -82,21 +82,24 @@ impl<K: Kv> Store<K> {
     fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
         // The walk has restored nothing that only compacted history needs, so no hold can use that.
         self.record_base(&Span::ALL, self.state.compacted)?;
-        // Such a gap hides the versions at the compacted revision, and ends with a walk of its own.
-        let is_walked_later =
-            |gap: &Gap| matches!(gap.space, Space::Log | Space::Milestone) && !walk.gaps.contains(gap);
-        if !self.overlay.gaps.iter().any(is_walked_later) && self.remove_orphans(&mut walk, held)? {
+        // Other gaps hide the versions at the compacted revision. They would also put off the count
+        // that has to follow the removal.
+        let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
+        self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
+        if !self.repair.has_orphans && self.remove_orphans(&mut walk, held)? {
             self.repair.walk = Some(walk);
-            return Ok(());
-        }
-        for gap in walk.gaps {
-            if gap.space == Space::Past && walk.awaits_keys {
-                self.repair.postponed.0.push(gap);
-            } else {
-                self.overlay.gaps.close(gap.space, &gap.span);
-            }
+        } else {
+            walk.gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span));
         }
         Ok(())
+    }
+
+    /// Begins another walk when the last missing key is back, if a walk has left orphans for that.
+    /// Any other gap ends with a walk by itself.
+    pub(super) fn walk_again_for_orphans(&mut self) {
+        if self.repair.has_orphans && self.overlay.gaps.of(Space::Current).next().is_none() {
+            self.add_past_gap(revisions(0, self.state.compacted));
+        }
     }
 
     /// Removes the orphans among the next swept changes. Returns whether there were any changes.
@@ -111,10 +114,6 @@ impl<K: Kv> Store<K> {
                 LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             walk.next_swept = successor(&log_key);
             if !held.iter().any(|span| span.contains(&key)) {
-                continue;
-            }
-            if self.overlay.gaps.contains(Space::Current, &key) {
-                walk.awaits_keys = true;
                 continue;
             }
             let found = self.overlay.live().without_values(|reader| version_at(reader, &key, compacted));

@@ -517,6 +517,35 @@ fn a_repair_removes_the_compacted_versions_whose_successors_were_lost() {
     assert_eq!(quota_bytes_after_repair(&mut store, &mut peer), peer.quota_bytes());
 }
 
+// Guarantee (damage): While keys are missing, compactions still free all that they should, and a hold
+// keeps its history.
+#[test]
+fn missing_keys_disturb_neither_the_sweep_nor_a_hold() {
+    let [mut store, _] = with_an_orphan();
+    let lost = Span { start: "a".into(), end: Some("b".into()) };
+    store.engine_mut().damage_block(Space::Current, lost);
+    store.engine().scrub();
+    store.set_tolerance(Tolerance::LastCopy);
+    let mut sizes = Vec::new();
+    for _ in 0..4 {
+        while repair_step(&mut store, None) {}
+        let held = store.revision() + 4;
+        for _ in 0..6 {
+            apply(&mut store, &Operation::Put(put("z", "v")));
+        }
+        store.hold_sweep("test", Some(held));
+        apply(&mut store, &Operation::Compact { revision: held + 2 });
+        sweep(&mut store, 100);
+        while repair_step(&mut store, None) {}
+        assert_eq!(store.view().oldest_revision(&Span::ALL), Ok(held));
+        store.hold_sweep("test", None);
+        sweep(&mut store, 100);
+        while store.count_step(100).unwrap() == Sweep::Unfinished {}
+        sizes.push(store.quota_bytes());
+    }
+    assert_eq!(sizes, [sizes[0]; 4]);
+}
+
 #[test]
 fn an_orphan_is_removed_when_its_lost_key_is_back() {
     let [mut store, mut peer] = with_an_orphan();
