@@ -27,7 +27,7 @@ use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
 use synod_raft::{Configuration, Entry, Index};
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Damage, FirstOutcome, RepairAnswer, RepairStep, Tolerance};
+use synod_storage::mvcc::{Damage, FirstOutcome, Operation, RepairAnswer, RepairStep, Tolerance};
 
 use super::apply::apply;
 use super::base::Base;
@@ -39,7 +39,7 @@ use crate::change::Envelope;
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
 use crate::repair_message::{Repair, Response, Standing, name_of};
-use crate::shard_map::{Shard, SpanSet};
+use crate::shard_map::{Report, Shard, ShardMap, SpanSet};
 
 /// How often the engine is asked whether it has examined its tables, and a member that is behind
 /// whether it has caught up.
@@ -105,6 +105,8 @@ struct Questions {
     pause: Duration,
     /// What the members have said about the questions that were postponed since the last retry.
     refusals: Vec<(NodeId, Option<Standing>)>,
+    /// Whether the last round has left only damage that ends after the member's own sweep.
+    awaits_sweep: bool,
     /// See [`Standing::stuck_at`].
     stuck_at: Index,
     /// A sound member that has compacted what the waiting entry needs.
@@ -154,7 +156,7 @@ impl<K: Kv> Repairs<K> {
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
         DamageReport {
-            is_unrepaired: is_given_up && (is_last_copy || !damage.awaits_sweep),
+            is_unrepaired: is_given_up && (is_last_copy || !(damage.awaits_sweep || questions.awaits_sweep)),
             damage,
             is_last_copy,
             is_divided: state.map.is_divided(),
@@ -444,6 +446,7 @@ impl Questions {
     ) -> Mono {
         let is_last_copy = is_last_copy(base) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
         let tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
+        self.awaits_sweep = base.state.store.damage().awaits_sweep;
         let is_new_round = self.retry_at.is_none();
         if is_new_round {
             self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
@@ -454,7 +457,7 @@ impl Questions {
         let is_lost = is_lacking && (is_last_copy || self.pause >= LOST_AT_PAUSE);
         (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
         let first = base.impairment.stalled.iter().flatten().next();
-        let appliers = first.map(|entry| other_appliers(&base.state, entry));
+        let appliers = first.map(|entry| other_appliers(base, entry));
         let is_only_applier = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
         // After a forced start or a removal, the members that applied the entry cannot be asked.
         let is_left_alone = !is_only_applier && is_stalled && peers(base).next().is_none();
@@ -587,11 +590,27 @@ fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
 }
 
 /// The other members that may have applied an entry to their keys, or will.
-fn other_appliers<K: Kv>(state: &State<K>, entry: &Entry) -> Vec<NodeId> {
+fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -> Vec<NodeId> {
     let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
-    let rank = envelope.and_then(|it| state.map.only_rank(it.change.operation()?));
+    let rank = envelope.and_then(|it| shard_of(&state.map, it.change.operation()?));
+    // A member that only copies the shard may be waiting for the end of this very damage.
+    let has_passed_without = |id, rank| {
+        let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
+        reports.of(id).is_some_and(|report| report.applied >= entry.index && lacks_shard(report))
+    };
+    let may_apply = |id: NodeId, rank: usize| {
+        let shard = &state.map.shards[rank];
+        shard.replicas.contains(&id) || (shard.target.contains(&id) && !has_passed_without(id, rank))
+    };
     let others = state.point.configuration.members().filter(|id| *id != state.config.me);
-    others.filter(|id| rank.is_none_or(|rank| state.map.shards[rank].names(*id))).collect()
+    others.filter(|id| rank.is_none_or(|rank| may_apply(*id, rank))).collect()
+}
+
+/// The rank of the shard of an operation on single keys, or of a deletion, unless it has several.
+fn shard_of(map: &ShardMap, operation: &Operation) -> Option<usize> {
+    let Operation::Delete(delete) = operation else { return map.only_rank(operation) };
+    let rank = map.rank(&delete.range.key);
+    map.span(rank).covers(&delete.range.span()).then_some(rank)
 }
 
 /// Whether the `sound` members hold all of this one's keys, and the others can elect a leader.

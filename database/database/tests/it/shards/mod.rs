@@ -3,6 +3,7 @@
 mod abandonment;
 mod backups;
 mod copies;
+mod damage;
 mod decisions;
 mod force;
 mod members;
