@@ -1,7 +1,7 @@
 //! The keys that a command applies to: one key, a range, a prefix, or all from a key on.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use bytes::Bytes;
 use synod_cli_support::Failure;
@@ -20,17 +20,54 @@ pub struct RangeArguments {
     /// Select KEY and all keys after it
     #[arg(long)]
     from_key: bool,
+    /// Read escapes such as \x00 in the keys, as reports of damage write them
+    #[arg(long)]
+    escaped: bool,
 }
 
 impl RangeArguments {
     /// The selected keys.
     pub fn range(&self) -> Result<KeyRange, Failure> {
-        KeyRange::from_arguments(&self.key, self.range_end.as_deref(), self.prefix, self.from_key)
+        let read = |text: &OsString| if self.escaped { unescape(text) } else { Ok(text.clone()) };
+        let end = self.range_end.as_ref().map(read).transpose()?;
+        KeyRange::from_arguments(read(&self.key)?, end.as_deref(), self.prefix, self.from_key)
     }
 
     /// The first key as it was given, for messages.
     pub fn key(&self) -> &[u8] {
         self.key.as_bytes()
+    }
+}
+
+/// The reverse of `escape_ascii`.
+fn unescape(text: &OsStr) -> Result<OsString, Failure> {
+    let mut rest = text.as_bytes().iter().copied();
+    let mut bytes = Vec::new();
+    while let Some(byte) = rest.next() {
+        let meant = if byte == b'\\' { take_escape(&mut rest) } else { Some(byte) };
+        bytes.push(meant.ok_or_else(|| {
+            Failure::usage(format!(
+                "--escaped: expected x and two hexadecimal digits, t, r, n, a quote or a backslash after each \
+                 backslash in {}. Put the key in single quotes",
+                text.display()
+            ))
+        })?);
+    }
+    Ok(OsString::from_vec(bytes))
+}
+
+/// Takes what follows a backslash.
+fn take_escape(rest: &mut impl Iterator<Item = u8>) -> Option<u8> {
+    match rest.next()? {
+        b'x' => {
+            let mut digit = || char::from(rest.next()?).to_digit(16);
+            u8::try_from(digit()? * 16 + digit()?).ok()
+        }
+        b't' => Some(b'\t'),
+        b'r' => Some(b'\r'),
+        b'n' => Some(b'\n'),
+        same @ (b'\\' | b'\'' | b'"') => Some(same),
+        _ => None,
     }
 }
 
@@ -77,6 +114,16 @@ impl KeyRange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn escapes_give_back_every_byte() {
+        let all = Vec::from_iter(0..=u8::MAX);
+        let escaped = all.escape_ascii().to_string();
+        assert_eq!(unescape(OsStr::new(&escaped)).expect("valid").as_bytes(), all);
+        for bad in ["a\\", "\\x0", "\\xg0", "\\q"] {
+            assert!(unescape(OsStr::new(bad)).is_err(), "{bad}");
+        }
+    }
 
     fn range(key: &str, end: Option<&str>, prefix: bool, from_key: bool) -> (Vec<u8>, Vec<u8>) {
         let range = KeyRange::from_arguments(key, end.map(OsStr::new), prefix, from_key).expect("valid");

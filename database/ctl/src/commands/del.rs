@@ -12,6 +12,7 @@ Examples:
   synod del greeting
   synod del a f                          keys from a up to, but excluding, f
   synod del --prefix app/ --prev-kv      also print the deleted keys
+  synod del --escaped 'a\\x00' 'f\\x00'    a range as a report of damage names it
 ";
 
 /// The arguments, also of a request in a transaction's script.

@@ -82,7 +82,8 @@ impl MemberHandle {
         self.shared.scrubs.forget_for_voter();
         Err(RequestError::Refused(
             "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite a lost \
-             value, delete a lost range of keys as a whole, and compact the history, until `synod status` shows no damage"
+             value, delete a lost range of keys as a whole with `synod del --escaped`, and compact the history, until \
+             `synod status` shows no damage"
                 .to_owned(),
         ))
     }

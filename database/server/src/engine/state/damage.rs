@@ -227,12 +227,14 @@ fn describe(report: &DamageReport) -> Option<String> {
         }
         (true, false) => {
             "No other member has supplied it: start those that are down, or make its file readable again. \
-             Failing that, overwrite a lost value, or delete a lost range of keys as a whole"
+             Failing that, overwrite a lost value, or delete a lost range of keys as a whole with \
+             `synod del --escaped`"
         }
         (true, true) => {
             "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
              keys come back if their file can be read again. If it cannot, overwrite a lost value, \
-             delete a lost range of keys as a whole, or stop the member and run `synod salvage`"
+             delete a lost range of keys as a whole with `synod del --escaped`, or stop the member and run \
+             `synod salvage`"
         }
     };
     is_damaged(report).then(|| format!("{what}{stalled}. {next}"))
