@@ -1,8 +1,9 @@
 //! The places that the log is written to.
 
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
@@ -32,19 +33,43 @@ impl<S: AsFd> Write for Unlocked<S> {
     }
 }
 
-/// A file of the log or the audit log. It is opened when it is written to, until that succeeds.
+/// A file of the log or the audit log. It is opened when it is written to, until that succeeds,
+/// and again when its path names another file, as after logrotate.
 pub struct LogFile {
     path: PathBuf,
     rotation: Option<Rotation>,
     file: Option<Box<dyn Write + Send>>,
+    /// What the path named just before it was opened. A file that takes its place in between is
+    /// then opened a second time, but never missed.
+    inode: Option<Inode>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Inode {
+    device: u64,
+    number: u64,
 }
 
 impl LogFile {
     pub fn new(path: PathBuf, rotation: Option<Rotation>) -> LogFile {
-        LogFile { path, rotation, file: None }
+        LogFile { path, rotation, file: None, inode: None }
+    }
+
+    fn close_if_replaced(&mut self) {
+        let inode = match fs::metadata(&self.path) {
+            Ok(found) => Some(Inode { device: found.dev(), number: found.ino() }),
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            // This says nothing about the open file, which may still work.
+            Err(_) => return,
+        };
+        if inode.is_none() || inode != self.inode {
+            self.file = None;
+            self.inode = inode;
+        }
     }
 
     fn open(&mut self) -> io::Result<&mut Box<dyn Write + Send>> {
+        self.close_if_replaced();
         let file: Box<dyn Write + Send> = match (self.file.take(), self.rotation) {
             (Some(file), _) => file,
             (None, Some(rotation)) => Box::new(RotatingFile::open(&self.path, rotation)?),
@@ -101,4 +126,30 @@ pub fn time_now() -> String {
     let mut time = String::new();
     TimeFormat.format_time(&mut Writer::new(&mut time)).expect("a string takes all that is written");
     time
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (node): After another program has renamed or removed a log or an audit log, the
+    // next line goes to the file of the configured name.
+    #[test]
+    fn a_file_that_was_rotated_is_opened_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log");
+        let old = directory.path().join("log.1");
+        let mut log = LogFile::new(path.clone(), None);
+        log.write_all(b"one\n").unwrap();
+
+        fs::rename(&path, &old).unwrap();
+        fs::write(&path, "").unwrap();
+        log.write_all(b"two\n").unwrap();
+        assert_eq!(fs::read_to_string(&old).unwrap(), "one\n");
+        assert_eq!(fs::read_to_string(&path).unwrap(), "two\n");
+
+        fs::remove_file(&path).unwrap();
+        log.write_all(b"three\n").unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "three\n");
+    }
 }
