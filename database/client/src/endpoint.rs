@@ -15,6 +15,7 @@ use tonic::transport::{Channel, Uri};
 
 use super::coalescing::Coalescing;
 use super::stream::{self, Stream};
+use super::tls::Credentials;
 use super::{Options, http2_check, innermost, tls};
 
 /// Pause before a server that is not there yet is dialed again.
@@ -27,7 +28,7 @@ pub struct Endpoint {
     authority: String,
     /// The path, if it is a socket of the file system.
     path: Option<PathBuf>,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<Arc<Credentials>>,
     server_name: Option<String>,
     connector: tonic::transport::Endpoint,
     waits_for_server: bool,
@@ -46,8 +47,8 @@ impl Endpoint {
         if addresses.is_empty() {
             return Err(Failure::usage("--endpoints: expected at least one, such as 127.0.0.1:2379"));
         }
-        let tls =
-            addresses.iter().any(|(_, address)| address.is_tls).then(|| tls::read(options)).transpose()?;
+        let has_tls = addresses.iter().any(|(_, address)| address.is_tls);
+        let tls = has_tls.then(|| Credentials::read(options)).transpose()?.map(Arc::new);
         let endpoint = |(name, address): (&str, Address)| {
             let tls = tls.clone().filter(|_| address.is_tls);
             Self::new(name, address, tls, options)
@@ -58,7 +59,7 @@ impl Endpoint {
     fn new(
         name: &str,
         address: Address,
-        tls: Option<Arc<ClientConfig>>,
+        tls: Option<Arc<Credentials>>,
         options: &Options,
     ) -> Result<Self, Failure> {
         let Address { authority, path, .. } = address;
@@ -100,7 +101,8 @@ impl Endpoint {
 
     /// Opens a connection. The server may not speak HTTP/2.
     pub async fn open(&self) -> io::Result<Stream> {
-        self.open_with(self.tls.as_ref()).await
+        let tls = self.tls.as_ref().map(|tls| tls.current());
+        self.open_with(tls.as_ref()).await
     }
 
     /// Opens a connection without TLS, for bytes that are not this program's.
@@ -111,7 +113,7 @@ impl Endpoint {
     /// Opens a connection for requests without gRPC.
     pub async fn open_for_http1(&self) -> io::Result<Stream> {
         let tls = self.tls.as_ref().map(|tls| {
-            let mut config = ClientConfig::clone(tls);
+            let mut config = ClientConfig::clone(&tls.current());
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             Arc::new(config)
         });

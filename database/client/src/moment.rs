@@ -1,17 +1,18 @@
 //! A point in a cluster's history, which the user gives as a revision or as a time.
 
 use std::str::FromStr;
+use std::sync::Once;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, NaiveDateTime, NaiveTime, Utc};
+use chrono::{DateTime, FixedOffset, NaiveDateTime, NaiveTime, Utc};
 use synod_api::backup::{Mark, TimeRequest, TimeResponse};
-use synod_cli_support::Failure;
 use synod_cli_support::go_syntax::duration;
+use synod_cli_support::{Failure, note};
 
 use crate::{Client, call};
 
 const EXPECTED: &str = "expected a revision, or a time such as '5 min ago', '10:41', '2027-01-10 10:41:07' \
-    (both in UTC) or 2027-01-10T11:41:07+01:00";
+    (both in UTC), '2027-01-10 11:41+01:00' or @1799577667";
 /// A time may be this far ahead of a member's clock.
 const SKEW_MILLIS_MAX: u64 = 2_000;
 
@@ -28,10 +29,18 @@ impl FromStr for Moment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Moment, String> {
-        match text.parse() {
-            Ok(revision) => Ok(Moment::Revision(revision)),
-            Err(_) => parse_time(text, now_millis()).map(Moment::Time).ok_or_else(|| EXPECTED.to_owned()),
+        static NOTED: Once = Once::new();
+        if let Ok(revision) = text.parse() {
+            return Ok(Moment::Revision(revision));
         }
+        let millis = parse_time(text, now_millis()).ok_or(EXPECTED)?;
+        if may_mean_local_time(text, &std::env::var("TZ").unwrap_or_default()) {
+            let time = format_time(millis);
+            NOTED.call_once(|| {
+                note!("Note: {text} is read as {time}. For local time, add an offset such as +01:00.")
+            });
+        }
+        Ok(Moment::Time(millis))
     }
 }
 
@@ -124,14 +133,45 @@ fn parse_time(text: &str, now: u64) -> Option<u64> {
     if let Some(period) = text.strip_suffix("ago") {
         return now.checked_sub(u64::try_from(parse_period(period.trim()).ok()?.as_millis()).ok()?);
     }
-    let plain = text.trim_end_matches("UTC").trim_end_matches('Z').trim_end().replace('T', " ");
-    let in_utc = |form: &str| {
-        let today = |time| date_of(now).date_naive().and_time(time);
-        let found = NaiveDateTime::parse_from_str(&plain, &format!("%Y-%m-%d {form}"));
-        found.or_else(|_| NaiveTime::parse_from_str(&plain, form).map(today)).ok().map(|it| it.and_utc())
+    if let Some(seconds) = text.strip_prefix('@') {
+        return seconds.parse::<u64>().ok()?.checked_mul(1_000);
+    }
+    let (local, zone) = split_zone(text);
+    let offset = parse_offset(zone)?;
+    let local = local.trim_end().replace(['T', 't'], " ");
+    let today = date_of(now).with_timezone(&offset).date_naive();
+    let read = |form: &str| {
+        let with_date = NaiveDateTime::parse_from_str(&local, &format!("%Y-%m-%d {form}"));
+        with_date.or_else(|_| NaiveTime::parse_from_str(&local, form).map(|time| today.and_time(time))).ok()
     };
-    let date = DateTime::parse_from_rfc3339(text).ok().map(|date| date.to_utc());
-    date.or_else(|| in_utc("%H:%M:%S%.f")).or_else(|| in_utc("%H:%M"))?.timestamp_millis().try_into().ok()
+    let found = read("%H:%M:%S%.f").or_else(|| read("%H:%M"))?;
+    found.and_local_timezone(offset).single()?.timestamp_millis().try_into().ok()
+}
+
+/// Splits a time before its zone, which may be empty.
+fn split_zone(text: &str) -> (&str, &str) {
+    // The hyphens of a date come before the first colon.
+    let clock = text.find(':').unwrap_or(text.len());
+    let zone = text[clock..].find(['+', '-', 'Z', 'z', 'U']).map_or(text.len(), |at| clock + at);
+    text.split_at(zone)
+}
+
+fn parse_offset(zone: &str) -> Option<FixedOffset> {
+    match zone {
+        "" | "Z" | "z" | "UTC" => FixedOffset::east_opt(0),
+        _ if zone.len() == "+01".len() => format!("{zone}:00").parse().ok(),
+        // The parser ignores what follows an offset.
+        _ if zone.replace(':', "").len() == "+0100".len() => zone.parse().ok(),
+        _ => None,
+    }
+}
+
+/// Whether a time names no zone, although the variable `TZ` shows that the user lives in another
+/// one than UTC.
+fn may_mean_local_time(text: &str, variable: &str) -> bool {
+    let zone = variable.trim_start_matches(':').trim_start_matches("Etc/");
+    let is_utc = ["", "UTC", "UTC0", "GMT", "GMT0"].contains(&zone);
+    !is_utc && text.contains(':') && split_zone(text).1.is_empty()
 }
 
 #[cfg(test)]
@@ -155,6 +195,13 @@ mod tests {
             "2027-01-10 10:41",
             "2027-01-10T10:41",
             "2027-01-10T11:41:00+01:00",
+            "2027-01-10 12:41+02:00",
+            "2027-01-10 12:41:00 +02:00",
+            "2027-01-10T12:41:00+0200",
+            "2027-01-10 05:11:00 -0530",
+            "2027-01-10 12:41:00+02",
+            "00:41+14",
+            "@1799577660",
             &format_time(then),
             &exact_time(then),
         ] {
@@ -166,6 +213,16 @@ mod tests {
         {
             assert_eq!(parse_time(text, now), None, "{text}");
         }
+        assert_eq!(parse_time("10:41+02:00:30", now), None);
         assert_eq!("-1".parse(), Ok(Moment::Revision(-1)));
+    }
+
+    #[test]
+    fn only_a_time_without_a_zone_is_doubtful() {
+        assert!(may_mean_local_time("2027-01-10 10:41", "Europe/Berlin"));
+        assert!(!may_mean_local_time("2027-01-10 10:41", "Etc/UTC"));
+        for text in ["10:41 UTC", "10:41+01", "5 min ago", "@1799577660"] {
+            assert!(!may_mean_local_time(text, "Europe/Berlin"), "{text}");
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! Reads the client's certificates from the files in the options.
 
 use std::fmt::Display;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::ServerCertVerifier;
@@ -23,8 +26,59 @@ pub fn is_wanted(options: &Options) -> bool {
         || !options.insecure_transport
 }
 
+/// The settings for new connections. They follow the files, because some commands run for longer
+/// than a certificate is valid.
+#[derive(Debug)]
+pub struct Credentials {
+    options: Options,
+    loaded: Mutex<Loaded>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    versions: Vec<FileVersion>,
+    config: Arc<ClientConfig>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct FileVersion {
+    inode: u64,
+    bytes: u64,
+    modified: Option<SystemTime>,
+}
+
+impl Credentials {
+    pub fn read(options: &Options) -> Result<Credentials, Failure> {
+        let versions = versions(options).unwrap_or_default();
+        let loaded = Loaded { versions, config: read(options)? };
+        Ok(Credentials { options: options.clone(), loaded: Mutex::new(loaded) })
+    }
+
+    /// Keeps the old settings while the files are invalid, as they are halfway through a renewal.
+    pub fn current(&self) -> Arc<ClientConfig> {
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(versions) = versions(&self.options)
+            && versions != loaded.versions
+            && let Ok(config) = read(&self.options)
+        {
+            *loaded = Loaded { versions, config };
+        }
+        Arc::clone(&loaded.config)
+    }
+}
+
+/// `None` if a file is missing, or is a pipe, which can be read only once.
+fn versions(options: &Options) -> Option<Vec<FileVersion>> {
+    let version = |path| {
+        let found = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        Some(FileVersion { inode: found.ino(), bytes: found.len(), modified: found.modified().ok() })
+    };
+    let paths = [&options.authorities, &options.certificate, &options.private_key];
+    paths.into_iter().flatten().map(version).collect()
+}
+
 /// Reads the files. Without `--cacert` the system's certificate authorities are trusted.
-pub fn read(options: &Options) -> Result<Arc<ClientConfig>, Failure> {
+fn read(options: &Options) -> Result<Arc<ClientConfig>, Failure> {
     let provider = synod_transport::provider();
     let verifier: Arc<dyn ServerCertVerifier> = if options.skip_verification {
         Arc::new(AnyServer(Arc::clone(&provider)))
