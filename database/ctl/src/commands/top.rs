@@ -1,5 +1,6 @@
 //! `synod top`: the prefixes and the clients that cause the load.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use synod_client::escape::{escape, unescape};
 use synod_client::moment::is_unknown_service;
 use synod_client::table::Table;
 use synod_client::top::{Column, Figures, PREFIX_BYTES_MAX, SECONDS_MAX, Top};
-use synod_client::{Client, Repeat, Summary, call, words};
+use synod_client::{Client, Options, Repeat, Summary, call, words};
 
 use super::{Context, block_on};
 use crate::format::Format;
@@ -76,12 +77,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let refreshes = format != Format::Json && !arguments.once && std::io::stdout().is_terminal();
     let options = context.client_options()?;
     block_on(async {
-        let mut list = Client::new(&options)?.call(Repeat::Allowed, Summary::ask_list).await?.members;
-        list.retain(|member| !member.client_ur_ls.is_empty());
-        list.sort_by(|one, other| one.name.cmp(&other.name));
-        let client =
-            |member| Ok((words::name(member), Client::with_endpoints(&options, &member.client_ur_ls)?));
-        let members: Vec<(String, Client)> = list.iter().map(client).collect::<Result<_, Failure>>()?;
+        let members = find_members(&options).await?;
         loop {
             let line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
             let top = match refreshes {
@@ -104,11 +100,59 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     })
 }
 
+/// A member, and the way to it.
+struct Source {
+    name: String,
+    id: u64,
+    cluster_id: u64,
+    client: Client,
+}
+
+impl Source {
+    /// Fails if another server answers. An advertised URL may lead elsewhere from this machine.
+    async fn check(&self) -> Result<(), Failure> {
+        let header = self.client.call(Repeat::Allowed, Summary::ask_list).await?.header.unwrap_or_default();
+        if header.cluster_id == self.cluster_id && header.member_id == self.id {
+            return Ok(());
+        }
+        let name = &self.name;
+        Err(Failure::refused(format!(
+            "another server answers at the URL that {name} advertises: add its address to --endpoints"
+        )))
+    }
+}
+
+/// Prefers the given endpoints to the URLs that the members advertise.
+async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
+    let given = Client::new(options)?;
+    let mut list = given.call(Repeat::Allowed, Summary::ask_list).await?;
+    let cluster_id = list.header.unwrap_or_default().cluster_id;
+    let identify = async |(_, client): (String, Client)| {
+        let header = client.call(Repeat::Allowed, Summary::ask_list).await.ok()?.header?;
+        (header.cluster_id == cluster_id).then_some((header.member_id, client))
+    };
+    let mut known = BTreeMap::from_iter(join_all(given.each().map(identify)).await.into_iter().flatten());
+    list.members.retain(|member| !member.client_ur_ls.is_empty());
+    list.members.sort_by(|one, other| one.name.cmp(&other.name));
+    let mut members = Vec::new();
+    for member in &list.members {
+        let client = match known.remove(&member.id) {
+            Some(client) => client,
+            None => Client::with_endpoints(options, &member.client_ur_ls)?,
+        };
+        members.push(Source { name: words::name(member), id: member.id, cluster_id, client });
+    }
+    Ok(members)
+}
+
 /// Asks the members. It fails if none of them answers.
-async fn gather(members: &[(String, Client)], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
+async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
     let (prefix, mut top) = (&arguments.prefix, Top::of(arguments.prefix.clone()));
     let request = TrafficRequest { seconds: arguments.last, prefix: prefix.clone() };
-    let ask = async |(_, client): &(String, Client)| call!(client, Allowed, load.traffic(request)).await;
+    let ask = async |member: &Source| {
+        member.check().await?;
+        call!(member.client, Allowed, load.traffic(request)).await
+    };
     let (mut answering, mut failure) = (Vec::new(), None);
     for (member, answer) in members.iter().zip(join_all(members.iter().map(ask)).await) {
         match answer.map_err(explain) {
@@ -117,7 +161,7 @@ async fn gather(members: &[(String, Client)], arguments: &Arguments, waits: bool
                 answering.push(member);
             }
             Err(error) => {
-                top.missing.push((member.0.clone(), error.message.clone().unwrap_or_default()));
+                top.missing.push((member.name.clone(), error.message.clone().unwrap_or_default()));
                 failure = Some(error);
             }
         }
@@ -125,7 +169,7 @@ async fn gather(members: &[(String, Client)], arguments: &Arguments, waits: bool
     if let Some(failure) = failure.filter(|_| answering.is_empty()) {
         return Err(failure);
     }
-    for (name, client) in answering {
+    for Source { name, client, .. } in answering {
         while !arguments.no_sizes && top.wants_sizes() {
             match call!(client, Allowed, load.sizes(SizesRequest { prefix: prefix.clone() })).await {
                 Ok(sizes) if sizes.is_counting && waits => {

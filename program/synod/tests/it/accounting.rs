@@ -6,7 +6,7 @@ use std::io::Read as _;
 use serde_json::{Value, json};
 
 use crate::log::full_pipe;
-use crate::machine::{Machine, Member, PLAIN, wait_for, wait_until};
+use crate::machine::{Machine, Member, PEER, PLAIN, wait_for, wait_until};
 
 /// Besides root there is ann, who may read and write below `/app/`.
 fn serve_with_users(machine: &Machine, flags: &str) -> Member {
@@ -65,6 +65,20 @@ fn top_says_who_has_deleted_what() {
     let text = machine.ok(&format!("{ROOT} top --prefix /x"));
     assert!(text.contains(r"/x\x1b[2J") && text.contains("root") && !text.contains("ann"), "{text}");
     machine.fails("synod top --last 1h", 64, "expected a time from 10s to 10m");
+}
+
+#[test]
+fn top_shows_no_other_cluster() {
+    let other = Machine::new();
+    let _stranger = other.serve("", "");
+    other.ok("synod put /foreign v");
+    let machine = Machine::new();
+    let urls = format!("--listen-client-urls {PLAIN} --advertise-client-urls http://{}", other.endpoint());
+    let mut member = machine.start(&format!("exec synod serve {urls} --listen-peer-urls {PEER}"));
+    member.wait_until_ready();
+    machine.ok("synod put /own v");
+    let text = machine.ok("synod top");
+    assert!(text.contains("/own") && !text.contains("/foreign"), "{text}");
 }
 
 // Guarantee (users): The log names the user and the address of slow and of refused requests.
