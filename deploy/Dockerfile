@@ -14,6 +14,8 @@ RUN cargo build --release --locked --no-default-features
 
 FROM debian:bookworm-slim
 COPY --from=build /synod/target/release/synod /usr/bin/synod
+# A backup in S3 needs the public certificate authorities, which this image lacks.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # The default data directory is in the working directory. A new volume gets this owner too.
 RUN install -d -o 65532 -g 65532 /var/lib/synod
 WORKDIR /var/lib/synod

@@ -1,7 +1,7 @@
 //! Reads the files of a backup, for callers that block.
 
 use std::fs::File as LocalFile;
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -36,6 +36,24 @@ pub enum Unread {
     Failed(Failure),
 }
 
+impl Unread {
+    pub fn describe(self, piece: &File) -> String {
+        match self {
+            Unread::Missing => format!("{} has vanished", piece.path),
+            Unread::Damaged(problem) => format!("{} cannot be used: {problem}", piece.path),
+            Unread::Failed(failure) => failure.message.unwrap_or_default(),
+        }
+    }
+}
+
+/// Why a snapshot was not fetched.
+pub enum Unfetched {
+    Damaged(Failure),
+    /// No private key fits.
+    Locked(Failure),
+    Failed(Failure),
+}
+
 impl Archive {
     pub fn open(target: &Path, identities: &[PathBuf]) -> Result<Archive, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -49,7 +67,7 @@ impl Archive {
 
     /// Fails if there is none with a snapshot.
     pub fn lines(&self) -> Result<Vec<Line>, Failure> {
-        let lines = self.runtime.block_on(self.target.lines())?;
+        let lines = self.runtime.block_on(self.target.settled_lines())?;
         if lines.iter().all(|line| line.snapshots.is_empty()) {
             let name = &self.target.name;
             return Err(Failure::refused(format!(
@@ -66,7 +84,8 @@ impl Archive {
                 (self.target.clone(), Arc::clone(&self.identities), File::clone(file));
             self.runtime.spawn(async move {
                 let bytes =
-                    match async { target.store.get(&file.path.as_str().into()).await?.bytes().await }.await {
+                    match async { target.store().get(&file.path.as_str().into()).await?.bytes().await }.await
+                    {
                         Err(object_store::Error::NotFound { .. }) => return Err(Unread::Missing),
                         bytes => bytes.map_err(|error| Unread::Failed(target.failure(error)))?,
                     };
@@ -96,31 +115,41 @@ impl Archive {
     }
 
     /// The path of a plain snapshot file. Unless the target has one, it is made in `scratch`.
-    pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Failure> {
-        if let Some(directory) = self.target.directory.as_ref().filter(|_| !file.is_encrypted()) {
+    pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Unfetched> {
+        if let Some(directory) = self.target.directory().filter(|_| !file.is_encrypted()) {
             return Ok(directory.join(&file.path));
         }
-        let (path, mut download) =
-            (scratch.join("snapshot"), Download { archive: self, file, at: 0, part: Bytes::new() });
-        let copied = LocalFile::create(&path).and_then(|mut out| {
-            if file.is_encrypted() {
-                io::copy(&mut self.identities.open(download)?, &mut io::BufWriter::new(out))
-            } else {
-                io::copy(&mut download, &mut out)
-            }
-        });
+        let path = scratch.join("snapshot");
+        let mut download = Download { archive: self, file, at: 0, part: Bytes::new() };
+        let failed = |error: io::Error| {
+            let text = format!("cannot copy {} to {}: {error}", file.path, scratch.display());
+            Unfetched::Failed(Failure::usage(text))
+        };
+        let mut out = LocalFile::create(&path).map_err(failed)?;
+        let copied = if file.is_encrypted() {
+            self.identities.open(download).and_then(|mut plain| {
+                let mut out = io::BufWriter::new(out);
+                let bytes = io::copy(&mut plain, &mut out)?;
+                // A full disk must not look like a snapshot that is cut off.
+                out.flush().map(|()| bytes)
+            })
+        } else {
+            io::copy(&mut download, &mut out)
+        };
         copied.map(|_| path).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => damaged_snapshot(file, &error),
-            _ => Failure::usage(format!("cannot copy {} to {}: {error}", file.path, scratch.display())),
+            io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+                Unfetched::Damaged(damaged_snapshot(file, &error))
+            }
+            io::ErrorKind::PermissionDenied => {
+                Unfetched::Locked(Failure::usage(format!("{}: {error}", file.path)))
+            }
+            _ => failed(error),
         })
     }
 }
 
 pub fn damaged_snapshot(file: &File, error: &dyn std::fmt::Display) -> Failure {
-    Failure::refused(format!(
-        "{} is damaged ({error}). Without that file, a restore begins at an earlier one",
-        file.path
-    ))
+    Failure::refused(format!("{} is damaged ({error})", file.path))
 }
 
 fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<Frame>, Unread> {
@@ -151,7 +180,7 @@ impl Read for Download<'_> {
             let (path, range) = (file.path.as_str().into(), *at..file.bytes.min(*at + PART_BYTES));
             *at = range.end;
             let failed = |error| io::Error::other(target.failure(error).message.unwrap_or_default());
-            *part = runtime.block_on(target.store.get_range(&path, range)).map_err(failed)?;
+            *part = runtime.block_on(target.store().get_range(&path, range)).map_err(failed)?;
         }
         part.reader().read(out)
     }

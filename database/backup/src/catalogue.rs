@@ -4,9 +4,12 @@
 //! line-0001-5c1f09a2b7e4d630/                       a line of history: its number and its id
 //!     snapshot-REVISION-INDEX-TIME
 //!     lacks-REVISION-INDEX-TIME                     the keys that a damaged member left out of it
+//!     damaged-REVISION-INDEX-TIME                   a verification has failed in it or after it
+//!     renew-REVISION-INDEX-TIME                     an operator asks for a newer one
 //!     changes-REVISION-INDEX-REVISION-INDEX-TIME    a piece, from one position to another
 //!     hash-REVISION-COMPACTED-HASH
 //!     verified-TIME
+//!     settings-SERIAL-KEEP-KEYS-INDEX               see `Settings`
 //! ```
 //!
 //! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may
@@ -19,6 +22,8 @@ use std::collections::BTreeMap;
 use synod_storage::mvcc::Revision;
 
 const ENCRYPTED: &str = ".age";
+/// Times that are further out of order show that a clock was wrong.
+pub const SKEW_MILLIS_MAX: u64 = 60_000;
 
 /// A point in a line. Leases and users change without a revision, so the log's index counts too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +70,25 @@ pub struct Hash {
     pub hash: u32,
 }
 
+/// What a writer must not forget at a restart.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Settings {
+    /// The highest one counts.
+    pub serial: u64,
+    pub keep_millis: u64,
+    /// The fingerprint of the public keys; 0 without encryption.
+    pub keys: u64,
+    /// The index from which all files have these keys.
+    pub keys_since: u64,
+}
+
+/// An empty file that says something about a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Note {
+    Damaged,
+    Renew,
+}
+
 /// The history of one cluster, until it is restored or loses revisions. All lists ascend.
 #[derive(Clone, Debug, Default)]
 pub struct Line {
@@ -77,6 +101,9 @@ pub struct Line {
     pub hashes: Vec<Hash>,
     /// The times of successful verifications.
     pub verified: Vec<u64>,
+    pub notes: Vec<(Note, File)>,
+    /// Lines of 0.1.4 have none.
+    pub all_settings: Vec<Settings>,
 }
 
 /// The pieces that follow a position without a gap.
@@ -103,6 +130,7 @@ pub fn lines(files: impl IntoIterator<Item = (String, u64)>) -> Vec<Line> {
         line.pieces.sort_by_key(|file| (file.from, Reverse(file.to), file.millis));
         line.hashes.sort_unstable();
         line.verified.sort_unstable();
+        line.all_settings.sort_unstable();
     }
     lines.into_values().collect()
 }
@@ -127,6 +155,16 @@ impl Line {
             ("lacks", &[revision, index, millis]) => {
                 self.lacks.push(file(at(revision, index), at(revision, index), millis));
             }
+            ("damaged" | "renew", &[revision, index, millis]) => {
+                let note = if kind == "renew" { Note::Renew } else { Note::Damaged };
+                self.notes.push((note, file(at(revision, index), at(revision, index), millis)));
+            }
+            ("settings", &[serial, keep_millis, keys, keys_since]) => self.all_settings.push(Settings {
+                serial: serial.unsigned_abs(),
+                keep_millis: keep_millis.unsigned_abs(),
+                keys: keys.unsigned_abs(),
+                keys_since: keys_since.unsigned_abs(),
+            }),
             ("changes", &[after, first, until, last, millis]) => {
                 self.pieces.push(file(at(after, first), at(until, last), millis));
             }
@@ -157,9 +195,63 @@ impl Line {
         self.lacks.iter().find(|list| list.to == snapshot.to && list.millis == snapshot.millis)
     }
 
-    /// The newest snapshot that `fits` and has all keys.
+    pub fn note_path(&self, note: Note, snapshot: &File) -> String {
+        let kind = match note {
+            Note::Damaged => "/damaged-",
+            Note::Renew => "/renew-",
+        };
+        self.snapshot_path(snapshot.to, snapshot.millis, false).replace("/snapshot-", kind)
+    }
+
+    fn notes_of(&self, at: Position, millis: u64) -> impl Iterator<Item = &(Note, File)> {
+        self.notes.iter().filter(move |(_, file)| file.to == at && file.millis == millis)
+    }
+
+    pub fn is_damaged(&self, snapshot: &File) -> bool {
+        self.notes_of(snapshot.to, snapshot.millis).any(|(note, _)| *note == Note::Damaged)
+    }
+
+    /// Whether a newer snapshot than this one was asked for.
+    pub fn wants_successor(&self, at: Position, millis: u64) -> bool {
+        self.notes_of(at, millis).next().is_some()
+    }
+
+    pub fn settings(&self) -> Option<Settings> {
+        self.all_settings.last().copied()
+    }
+
+    pub fn settings_path(&self, Settings { serial, keep_millis, keys, keys_since }: Settings) -> String {
+        format!("{}/settings-{serial}-{keep_millis}-{keys}-{keys_since}", self.folder())
+    }
+
+    /// Whether its last writer has encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        match self.pieces.iter().max_by_key(|piece| piece.to).or(self.snapshots.last()) {
+            Some(file) => file.is_encrypted(),
+            None => self.settings().is_some_and(|settings| settings.keys != 0),
+        }
+    }
+
+    /// Whether its last writer is known to have used the keys with this fingerprint.
+    pub fn is_sealed_with(&self, keys: u64) -> bool {
+        self.settings().unwrap_or_default().keys == keys && self.is_encrypted() == (keys != 0)
+    }
+
+    /// The newest snapshot, if these keys alone restore it and all later changes.
+    pub fn base(&self, keys: u64) -> Option<&File> {
+        let newest = self.snapshots.last()?;
+        let has_keys = self.is_sealed_with(keys)
+            && newest.is_encrypted() == (keys != 0)
+            && newest.to.index >= self.settings().unwrap_or_default().keys_since;
+        let is_sound = !self.is_damaged(newest) && self.chain(newest.to, 0).beyond.is_none();
+        (has_keys && is_sound).then_some(newest)
+    }
+
+    /// The newest snapshot that `fits`, has all keys, and is not known to be damaged.
     pub fn last_complete(&self, fits: impl Fn(&File) -> bool) -> Option<usize> {
-        self.snapshots.iter().rposition(|file| self.lacks_of(file).is_none() && fits(file))
+        self.snapshots
+            .iter()
+            .rposition(|file| self.lacks_of(file).is_none() && !self.is_damaged(file) && fits(file))
     }
 
     pub fn piece_path(&self, from: Position, to: Position, millis: u64, is_encrypted: bool) -> String {
@@ -187,11 +279,28 @@ impl Line {
             if !chain.end.covers(piece.to) {
                 chain.end = chain.end.join(piece.to);
                 chain.pieces.push(piece);
+                // A time from the future must not outlast the correction of its clock.
+                if piece.millis + SKEW_MILLIS_MAX < chain.millis {
+                    chain.millis = piece.millis;
+                }
             }
             // The piece of an idle cluster brings only its time.
-            chain.millis = chain.millis.max(piece.millis);
+            if piece.to.revision >= chain.end.revision {
+                chain.millis = chain.millis.max(piece.millis);
+            }
         }
         chain
+    }
+
+    /// The pieces without those that a merged one has replaced.
+    pub fn distinct_pieces(&self) -> Vec<&File> {
+        let mut distinct: Vec<&File> = Vec::new();
+        for piece in &self.pieces {
+            if distinct.last().is_none_or(|last| !last.to.covers(piece.to)) {
+                distinct.push(piece);
+            }
+        }
+        distinct
     }
 
     /// The ranges that can be restored, each with its first snapshot.
@@ -200,7 +309,9 @@ impl Line {
         for snapshot in &self.snapshots {
             match ranges.last_mut() {
                 Some((_, chain)) if chain.end.revision >= snapshot.to.revision && chain.beyond.is_none() => {
-                    chain.millis = chain.millis.max(snapshot.millis);
+                    if snapshot.to.revision == chain.end.revision {
+                        chain.millis = chain.millis.max(snapshot.millis);
+                    }
                 }
                 Some((_, chain)) if chain.end.covers(snapshot.to) => {}
                 _ => ranges.push((snapshot, self.chain(snapshot.to, snapshot.millis))),
@@ -214,33 +325,62 @@ impl Line {
         self.snapshots.iter().chain(&self.pieces).map(|file| file.millis).max().unwrap_or(0)
     }
 
-    /// The files that no restore to this time or a later one needs. Snapshots come first, so that
-    /// an interrupted removal leaves no gap. With `is_ended`, the newest snapshot may go too.
-    pub fn expired(&self, millis: u64, is_ended: bool) -> Vec<String> {
-        let all = Position { revision: Revision::MAX, index: u64::MAX };
-        let is_old = |file: &File| file.millis <= millis;
+    /// The time of the last moment that can be restored; 0 without a snapshot.
+    pub fn last_millis(&self) -> u64 {
+        self.snapshots.last().map_or(0, |file| self.chain(file.to, file.millis).millis)
+    }
+
+    pub fn last_revision(&self) -> Revision {
+        self.snapshots.iter().chain(&self.pieces).map(|file| file.to.revision).max().unwrap_or(0)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.snapshots.is_empty() && self.pieces.is_empty()
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.snapshots.iter().chain(&self.pieces).map(|file| file.bytes).sum()
+    }
+
+    /// All its files. Snapshots come first, so that an interrupted removal leaves no gap.
+    pub fn paths(&self) -> Vec<String> {
+        let notes = self.notes.iter().map(|(_, file)| file);
+        let files = self.snapshots.iter().chain(&self.lacks).chain(notes).chain(&self.pieces);
+        files
+            .map(|file| file.path.clone())
+            .chain(self.hashes.iter().map(|hash| self.hash_path(*hash)))
+            .chain(self.verified.iter().map(|millis| self.verified_path(*millis)))
+            .chain(self.all_settings.iter().map(|settings| self.settings_path(*settings)))
+            .collect()
+    }
+
+    /// The files that no restore to the time `since` or a later one needs. Snapshots come first, so
+    /// that an interrupted removal leaves no gap.
+    pub fn expired(&self, since: u64, now: u64) -> Vec<String> {
+        // A snapshot that is dated too early must not take recent ones with it, and a file from the
+        // future must not stay for ever.
+        let is_recent =
+            |file: &File| file.millis > since && file.millis <= now.saturating_add(SKEW_MILLIS_MAX);
+        let first_recent = self.snapshots.iter().find(|file| is_recent(file));
+        let is_old =
+            |file: &File| file.millis <= since && first_recent.is_none_or(|recent| file.to <= recent.to);
         // An earlier snapshot may be the last copy of what a later one lacks.
-        let oldest_needed = self.last_complete(is_old).or_else(|| self.snapshots.iter().rposition(is_old));
-        let (count, base) = match oldest_needed {
-            _ if is_ended && self.millis() < millis => (self.snapshots.len(), all),
-            Some(newest) => (newest, self.snapshots[newest].to),
-            None => return Vec::new(),
-        };
+        let is_usable = |file: &File| is_old(file) && !self.is_damaged(file);
+        let oldest_needed = self.last_complete(is_old).or_else(|| self.snapshots.iter().rposition(is_usable));
+        let Some(count) = oldest_needed else { return Vec::new() };
+        let snapshots = &self.snapshots[..count];
+        let base = self.snapshots[count].to;
+        let lacks = snapshots.iter().filter_map(|file| self.lacks_of(file));
+        let notes =
+            snapshots.iter().flat_map(|file| self.notes_of(file.to, file.millis)).map(|(_, file)| file);
         // The last piece shows a writer where to continue.
-        let pieces = &self.pieces[..self.pieces.len().saturating_sub(usize::from(base != all))];
-        let pieces = pieces.iter().filter(|file| base.covers(file.to) && file.millis <= millis);
+        let pieces = &self.pieces[..self.pieces.len().saturating_sub(1)];
+        let pieces = pieces.iter().filter(|file| base.covers(file.to) && !is_recent(file));
         let hashes =
             self.hashes.iter().filter(|it| it.revision < base.revision).map(|it| self.hash_path(*it));
-        let verified =
-            self.verified.iter().rev().skip(usize::from(base != all)).map(|it| self.verified_path(*it));
-        self.snapshots[..count]
-            .iter()
-            .chain(self.snapshots[..count].iter().filter_map(|file| self.lacks_of(file)))
-            .chain(pieces)
-            .map(|file| file.path.clone())
-            .chain(hashes)
-            .chain(verified)
-            .collect()
+        let verified = self.verified.iter().rev().skip(1).map(|it| self.verified_path(*it));
+        let files = snapshots.iter().chain(lacks).chain(notes).chain(pieces);
+        files.map(|file| file.path.clone()).chain(hashes).chain(verified).collect()
     }
 }
 
@@ -298,7 +438,7 @@ mod tests {
                 prop_assert_eq!((chain.end, chain.millis), (at(end), end * 1_000));
                 prop_assert_eq!(chain.gap().is_some(), pieces.iter().any(|(from, _)| *from > end));
             }
-            let expired = line.expired(kept_since * 1_000, false);
+            let expired = line.expired(kept_since * 1_000, 40_000);
             let all = line.snapshots.iter().chain(&line.pieces).map(|file| (file.path.clone(), 1));
             let pruned = lines(all.filter(|(path, _)| !expired.contains(path))).remove(0);
             let has = |line: &Line, step: u64| {
@@ -318,13 +458,32 @@ mod tests {
         let mut line = line_of(&[0, 2, 4], &[(0, 2), (2, 4), (4, 9)]);
         let path = line.lacks_path(at(4), 4_000, false);
         line.lacks = lines([(path, 1)]).remove(0).lacks;
-        assert_eq!(line.expired(9_001, false), [line.snapshots[0].path.clone(), line.pieces[0].path.clone()]);
+        assert_eq!(
+            line.expired(9_001, 10_000),
+            [line.snapshots[0].path.clone(), line.pieces[0].path.clone()]
+        );
+    }
+
+    // Guarantee (recovery): A snapshot that a verification has found damaged, or that a wrong clock
+    // has dated too early, does not make an earlier one expire.
+    #[test]
+    fn a_damaged_or_misdated_snapshot_replaces_none() {
+        let mut line = line_of(&[2, 4], &[]);
+        assert_eq!(line.expired(5_000, 9_000), [line.snapshots[0].path.clone()]);
+        line.notes = lines([(line.note_path(Note::Damaged, &line.snapshots[1]), 0)]).remove(0).notes;
+        assert!(line.expired(5_000, 9_000).is_empty());
+
+        let mut line = line_of(&[2, 4], &[]);
+        line.snapshots[1].millis = 0;
+        assert!(line.expired(1_000, 9_000).is_empty());
     }
 
     #[test]
-    fn an_ended_line_expires_as_a_whole() {
-        let line = line_of(&[0, 4], &[(0, 3), (3, 9)]);
-        assert_eq!([line.expired(9_001, true).len(), line.expired(9_001, false).len()], [4, 2]);
-        assert_eq!(line.expired(9_000, true).len(), 2);
+    fn a_time_from_the_future_does_not_last() {
+        let mut line = line_of(&[0, 4], &[(0, 2), (2, 4), (4, 9)]);
+        line.snapshots[0].millis = 3_600_000;
+        line.pieces[0].millis = 3_600_000;
+        assert_eq!(line.ranges()[0].1.millis, 9_000);
+        assert_eq!(line.expired(5_000, 9_000).len(), 3);
     }
 }

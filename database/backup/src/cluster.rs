@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_api::backup::{FrameRequest, RecordsRequest};
+use synod_api::backup::{FrameRequest, RecordsRequest, TimeRequest};
 use synod_cli_support::Failure;
 use synod_client::moment::is_unknown_service;
 use synod_client::{self as client, Channel, Client, Repeat, call};
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 use synod_database::codec::Codec;
+use synod_database::times::Mark;
 
 /// A member may have to write out a large deletion before it can send it.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(330);
@@ -45,4 +46,19 @@ pub async fn records(client: &Client, change: Option<RecordChange>) -> Result<Ve
     let request = RecordsRequest { change: change.map(|it| it.to_bytes()).unwrap_or_default() };
     let answer = call!(client, Allowed, backup.records(request)).await.map_err(explained)?;
     Ok(decoded::<Vec<Record>>(answer.records)?.into_iter().zip(answer.age_seconds).collect())
+}
+
+pub struct Times {
+    pub last_mark: Option<Mark>,
+    /// The time of the member that has answered.
+    pub member_millis: u64,
+}
+
+pub async fn times(client: &Client) -> Result<Times, Failure> {
+    let request = TimeRequest { millis: u64::MAX, revision: i64::MAX };
+    let answer = call!(client, Allowed, backup.time(request)).await.map_err(explained)?;
+    Ok(Times {
+        last_mark: answer.early.map(|mark| Mark { millis: mark.millis, revision: mark.revision }),
+        member_millis: answer.now.unwrap_or_default().millis,
+    })
 }

@@ -1,6 +1,7 @@
 //! `synod backup`: its arguments, and the commands that only report.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_api::summary::BACKUP_AGE_MAX;
@@ -13,9 +14,10 @@ use synod_ctl::{Context, block_on};
 use synod_database::backup::{Record, RecordChange};
 
 use crate::archive::Archive;
-use crate::catalogue::{Chain, File, Line};
-use crate::output::print;
-use crate::{cluster, verify, writer};
+use crate::catalogue::{Chain, File, Line, Note};
+use crate::output::{period_words, print};
+use crate::restore::selection::{Selection, newest};
+use crate::{cluster, removal, verify, writer};
 
 const RUN_EXAMPLES: &str = "\
 Examples:
@@ -23,7 +25,8 @@ Examples:
   synod backup run s3://backups/prod --keep 30d --encrypt-to age1...
 
 For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, or use
-the machine's role. AWS_ENDPOINT_URL names a server other than Amazon's.
+the machine's role. AWS_ENDPOINT_URL names a server other than Amazon's,
+and AWS_CA_BUNDLE its certificate authority.
 ";
 const VERIFY_EXAMPLES: &str = "\
 Examples:
@@ -48,6 +51,15 @@ pub enum Command {
     /// Restore a backup without a cluster, and compare it with the cluster's hashes
     #[command(before_help = VERIFY_EXAMPLES)]
     Verify(verify::Arguments),
+    /// Ask the writer for a new snapshot
+    #[command(before_help = example("backup snapshot s3://backups/prod"))]
+    Snapshot {
+        /// A directory, or s3://BUCKET/PREFIX
+        target: PathBuf,
+    },
+    /// Delete a line of history that has ended
+    #[command(before_help = example("backup remove s3://backups/prod --line 1"))]
+    Remove(removal::Arguments),
     /// Show the backups that a cluster knows, and their ages
     #[command(before_help = example("backup status"))]
     Status,
@@ -75,6 +87,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         }
         Command::List { target } => list(target, is_json),
         Command::Verify(arguments) => verify::run(arguments, is_json),
+        Command::Snapshot { target } => ask_for_snapshot(target, is_json),
+        Command::Remove(arguments) => removal::run(arguments, is_json),
         Command::Status => block_on(status(&context.client()?, None, is_json)),
         Command::Forget { target } => block_on(status(&context.client()?, Some(target), is_json)),
     }
@@ -90,6 +104,26 @@ fn list(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     print(&text).map(|()| Exit::Fine)
 }
 
+/// Leaves a note for the writer of each line that may have one.
+fn ask_for_snapshot(target: &Path, is_json: bool) -> Result<Exit, Failure> {
+    let archive = Archive::open(target, &[])?;
+    let lines = Selection::default().among(archive.lines()?)?;
+    let mut numbers = Vec::new();
+    for line in newest(&lines) {
+        let snapshot = line.snapshots.last().expect("a selected line has a snapshot");
+        archive.runtime.block_on(archive.target.put(&line.note_path(Note::Renew, snapshot), Vec::new()))?;
+        numbers.push(line.number);
+    }
+    if is_json {
+        print(&format!("{}\n", json!({ "lines": numbers })))?;
+    } else {
+        print(
+            "A running writer begins a snapshot within a minute. `synod backup list` shows it when it is stored.\n",
+        )?;
+    }
+    Ok(Exit::Fine)
+}
+
 fn bytes_of(files: &[File]) -> u64 {
     files.iter().map(|file| file.bytes).sum()
 }
@@ -99,8 +133,10 @@ fn describe(line: &Line) -> String {
         .verified
         .last()
         .map_or("never verified".to_owned(), |at| format!("verified {}", format_time(*at)));
+    let kept = line.settings().map(|it| period_words(Duration::from_millis(it.keep_millis)));
+    let kept = kept.map(|period| format!("; keeps {period}")).unwrap_or_default();
     let mut text = format!(
-        "Line {}: {} of {}, and {} of changes; {verified}.\n",
+        "Line {}: {} of {}, and {} of changes{kept}; {verified}.\n",
         line.number,
         counted(line.snapshots.len(), "snapshot"),
         size(bytes_of(&line.snapshots)),
@@ -117,6 +153,11 @@ fn describe(line: &Line) -> String {
     for list in line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)) {
         let revision = list.to.revision;
         text += &format!("  The snapshot of revision {revision} lacks the damaged keys in {}.\n", list.path);
+    }
+    for snapshot in line.snapshots.iter().filter(|snapshot| line.is_damaged(snapshot)) {
+        let revision = snapshot.to.revision;
+        text +=
+            &format!("  A verification has found damage in or after the snapshot of revision {revision}.\n");
     }
     text
 }
@@ -135,6 +176,8 @@ fn line_json(line: &Line) -> Value {
         "line": line.number,
         "snapshots": line.snapshots.len(),
         "incomplete_snapshots": line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)).count(),
+        "damaged_snapshots": line.snapshots.iter().filter(|snapshot| line.is_damaged(snapshot)).count(),
+        "keep_seconds": line.settings().map(|settings| settings.keep_millis / 1_000),
         "snapshot_bytes": bytes_of(&line.snapshots),
         "change_bytes": bytes_of(&line.pieces),
         "verified": line.verified.last().copied().map(exact_time),
@@ -153,14 +196,30 @@ async fn status(client: &Client, forgotten: Option<&str>, is_json: bool) -> Resu
         };
         records = cluster::records(client, Some(RecordChange::Forget(record.line))).await?;
     }
-    records.retain(|(record, _)| !record.is_inherited());
+    let inherited = records.extract_if(.., |(record, _)| record.is_inherited());
+    let mut inherited = Vec::from_iter(inherited.map(|(record, _)| record.target));
+    // A restored cluster may well have moved on to another target.
+    if !records.is_empty() {
+        inherited.clear();
+    }
+    let missing = |target: &String| {
+        format!(
+            "The cluster was restored from one with a backup in {}, and has none of its own. Start \
+             `synod backup run`, or end it with `synod backup forget`.\n",
+            printable(target)
+        )
+    };
     let json = |(it, age): &(Record, f64)| json!({ "target": it.target, "revision": it.saved, "age_seconds": age, "has_snapshot": it.has_snapshot });
     let line = |(Record { target, saved, has_snapshot, .. }, age): &(Record, f64)| match has_snapshot {
         true => format!("{} has revision {saved}, and is {age:.1} s old.\n", printable(target)),
         false => format!("{} has been waiting for a snapshot for {age:.0} s.\n", printable(target)),
     };
     print(&match records.is_empty() {
-        _ if is_json => format!("{}\n", json!({ "backups": Vec::from_iter(records.iter().map(json)) })),
+        _ if is_json => format!(
+            "{}\n",
+            json!({ "backups": Vec::from_iter(records.iter().map(json)), "inherited": inherited })
+        ),
+        true if !inherited.is_empty() => inherited.iter().map(missing).collect(),
         true => "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned(),
         false => records.iter().map(line).collect(),
     })?;

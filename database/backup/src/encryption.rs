@@ -1,12 +1,14 @@
 //! Encrypts files in the format of [age](https://age-encryption.org), so that its tools open them.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::rc::Rc;
 
 use age::stream::StreamWriter;
 use synod_cli_support::{Failure, input};
+use xxhash_rust::xxh3::xxh3_64;
 
 const IDENTITY_BYTES_MAX: u64 = 1 << 20;
 
@@ -29,6 +31,15 @@ pub fn recipients(texts: &[String]) -> Result<Vec<Recipient>, Failure> {
         ));
     }
     Ok(all)
+}
+
+/// A number for a set of public keys that fits into the name of a file; 0 for none.
+pub fn fingerprint(texts: &[String]) -> u64 {
+    if texts.is_empty() {
+        return 0;
+    }
+    let keys = BTreeSet::from_iter(texts.iter().map(|text| text.trim().to_lowercase()));
+    (xxh3_64(String::from_iter(keys).as_bytes()) >> 2).max(1)
 }
 
 #[derive(Clone, Default)]

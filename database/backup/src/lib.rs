@@ -17,7 +17,9 @@ mod commands;
 mod encryption;
 mod output;
 mod piece;
+mod removal;
 mod restore;
+mod s3;
 pub mod scratch;
 mod target;
 pub mod undo;
@@ -25,5 +27,6 @@ mod verify;
 mod writer;
 
 pub use commands::{Command, run};
-pub use restore::{Restore, Selection};
+pub use restore::Restore;
+pub use restore::selection::Selection;
 pub use target::is_target;

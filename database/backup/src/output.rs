@@ -1,11 +1,32 @@
-//! Prints the results of commands without a queue, so that they come before a question.
+//! Prints the results of commands without a queue, so that they come before a question. It also
+//! has the words for times.
 
 use std::io::{self, Write as _};
+use std::time::Duration;
 
 use synod_cli_support::Failure;
+use synod_client::moment::{format_time, now_millis};
+use synod_client::words::{self, counted};
 
 /// Writes at once, because a question or long work may follow.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     Ok(out.write_all(text.as_bytes()).and_then(|()| out.flush())?)
+}
+
+/// A period in the largest unit that suits it.
+pub fn period_words(period: Duration) -> String {
+    match period.as_secs() {
+        seconds @ ..172_800 => words::time(seconds),
+        seconds => counted((seconds / 86_400) as usize, "day"),
+    }
+}
+
+/// A time, and how long ago it was by this machine's clock.
+pub fn time_and_age(millis: u64) -> String {
+    let age = match now_millis().checked_sub(millis) {
+        Some(age) => format!("{} ago", period_words(Duration::from_millis(age))),
+        None => "ahead of this machine's clock".to_owned(),
+    };
+    format!("{} ({age})", format_time(millis))
 }

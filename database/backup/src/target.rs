@@ -1,31 +1,42 @@
 //! The place of a backup: a directory, or a prefix in a bucket of an S3-compatible store.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
-use object_store::prefix::PrefixStore;
-use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig};
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt as _, PutPayload};
 use synod_cli_support::Failure;
 
 use crate::catalogue::{self, Line};
-
-/// A request is repeated for this long. Then its error is shown.
-const RETRY_FOR: Duration = Duration::from_secs(10);
+use crate::s3::{self, Bucket};
 
 #[derive(Clone)]
 pub struct Target {
-    pub store: Arc<dyn ObjectStore>,
+    medium: Arc<Medium>,
     /// The URL, or the absolute path.
     pub name: String,
     /// The same with its machine or server, so that a cluster can tell two targets apart.
     pub place: String,
-    pub directory: Option<PathBuf>,
+}
+
+enum Medium {
+    Directory {
+        path: PathBuf,
+        /// The file system on which it was opened.
+        device: u64,
+        store: Arc<LocalFileSystem>,
+    },
+    Bucket {
+        bucket: Box<Bucket>,
+        /// Whether the server has turned out to need them.
+        sends_checksums: AtomicBool,
+    },
 }
 
 /// Why files of a backup may be deleted.
@@ -33,9 +44,21 @@ pub struct Target {
 pub enum Proof {
     /// This piece is stored, and has all their changes.
     MergedInto(String),
-    /// They are older than `--keep`, and the target lists this snapshot of their line, or of
-    /// the line that has replaced it.
+    /// They are older than `--keep`, and the target lists this snapshot of their line.
     Expired { newest_snapshot: String },
+    /// An operator has named their line, and the target lists this snapshot of another one.
+    Dismissed { other_snapshot: String },
+}
+
+impl Proof {
+    fn covers(&self, path: &str) -> bool {
+        let is_beside = |kept: &str| kept.split('/').next() == path.split('/').next();
+        match self {
+            Proof::MergedInto(piece) => path != piece && is_beside(piece) && path.contains("/changes-"),
+            Proof::Expired { newest_snapshot } => path != newest_snapshot && is_beside(newest_snapshot),
+            Proof::Dismissed { other_snapshot } => !is_beside(other_snapshot),
+        }
+    }
 }
 
 /// Whether a path names a continuous backup, and not a snapshot or a data directory.
@@ -55,14 +78,12 @@ impl Target {
             let directory =
                 directory.map_err(|it| bad(&format!("{it}; expected the directory of a backup")))?;
             let store = LocalFileSystem::new_with_prefix(&directory).map_err(|error| bad(&error))?;
+            let store = Arc::new(store.with_fsync(true));
+            let device = fs::metadata(&directory).map_err(|error| bad(&error))?.dev();
             let name = directory.display().to_string();
             let place = format!("{}:{name}", rustix::system::uname().nodename().to_string_lossy());
-            return Ok(Target {
-                store: Arc::new(store.with_fsync(true)),
-                name,
-                place,
-                directory: Some(directory),
-            });
+            let medium = Arc::new(Medium::Directory { path: directory, device, store });
+            return Ok(Target { medium, name, place });
         };
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if scheme != "s3" || bucket.is_empty() || bucket.contains([':', '@']) {
@@ -70,49 +91,92 @@ impl Target {
                 "expected a directory or s3://BUCKET/PREFIX as the target. AWS_ENDPOINT_URL names another server",
             ));
         }
-        // An error means that it is installed already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let builder = AmazonS3Builder::from_env()
-            .with_bucket_name(bucket)
-            .with_retry(RetryConfig { retry_timeout: RETRY_FOR, ..RetryConfig::default() })
-            // An endpoint with `http://` says clearly enough that it has no TLS.
-            .with_allow_http(true);
-        let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-        let endpoint = keys.iter().find_map(|key| builder.get_config_value(key));
-        let server = endpoint.as_ref().and_then(|url| url.trim_end_matches('/').rsplit(['/', '@']).next());
-        // The usual 30 s would be too short for a part of a snapshot on a slow link.
-        let timeout = std::env::var("AWS_TIMEOUT").unwrap_or_else(|_| "120s".to_owned());
-        let builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), timeout);
-        let store = builder.build().map_err(|error| bad(&error))?;
-        let prefix = object_store::path::Path::parse(prefix).map_err(|error| bad(&error))?;
+        let bucket = Box::new(Bucket::open(bucket, prefix)?);
         let name = name.trim_end_matches('/').to_owned();
-        let place = server.map_or_else(|| name.clone(), |server| format!("{server}:{name}"));
-        Ok(Target { store: Arc::new(PrefixStore::new(store, prefix)), name, place, directory: None })
+        let place = bucket.server.as_ref().map_or_else(|| name.clone(), |server| format!("{server}:{name}"));
+        let medium = Arc::new(Medium::Bucket { bucket, sends_checksums: AtomicBool::new(false) });
+        Ok(Target { medium, name, place })
     }
 
-    /// A failure with all causes that the message does not have already.
-    pub fn failure(&self, error: impl Error) -> Failure {
-        let mut text = error.to_string();
-        for cause in std::iter::successors(error.source(), |it| (*it).source()).map(ToString::to_string) {
-            if !text.contains(&cause) {
-                text = format!("{text}: {cause}");
+    pub fn store(&self) -> Arc<dyn ObjectStore> {
+        match &*self.medium {
+            Medium::Directory { store, .. } => store.clone(),
+            Medium::Bucket { bucket, sends_checksums } => {
+                bucket.store(sends_checksums.load(Ordering::Relaxed))
             }
         }
-        Failure::unreachable(format!("{}: {}", self.name, Vec::from_iter(text.split_whitespace()).join(" ")))
     }
 
+    pub fn directory(&self) -> Option<&Path> {
+        match &*self.medium {
+            Medium::Directory { path, .. } => Some(path),
+            Medium::Bucket { .. } => None,
+        }
+    }
+
+    pub fn failure(&self, error: impl Error) -> Failure {
+        Failure::unreachable(format!("{}: {}", self.name, s3::explain(&error)))
+    }
+
+    /// The lines of one listing. It may miss both a merged piece and those that it replaces.
     pub async fn lines(&self) -> Result<Vec<Line>, Failure> {
-        // The listing stays within the lines, because a disk's `lost+found` cannot be read.
-        let top = self.store.list_with_delimiter(None).await.map_err(|error| self.failure(error))?;
-        let folders = top.common_prefixes.iter().filter(|folder| folder.as_ref().starts_with("line-"));
-        let files = stream::iter(folders).flat_map(|folder| self.store.list(Some(folder)));
-        let files = files.map_ok(|file| (String::from(file.location), file.size)).try_collect::<Vec<_>>();
-        Ok(catalogue::lines(files.await.map_err(|error| self.failure(error))?))
+        Ok(catalogue::lines(self.list().await?))
+    }
+
+    /// The lines without such a false gap. A merged piece is stored before the others are deleted,
+    /// so a second listing has it. The lines may also have pieces that are gone.
+    pub async fn settled_lines(&self) -> Result<Vec<Line>, Failure> {
+        let mut files = BTreeMap::from_iter(self.list().await?);
+        files.retain(|path, _| path.contains("/changes-"));
+        files.extend(self.list().await?);
+        Ok(catalogue::lines(files))
+    }
+
+    async fn list(&self) -> Result<Vec<(String, u64)>, Failure> {
+        let files = match &*self.medium {
+            Medium::Directory { store, .. } => list_directory(store).await,
+            Medium::Bucket { bucket, .. } => bucket.list().await,
+        };
+        files.map_err(|error| self.failure(error))
     }
 
     /// The file is visible only when it is whole and durable.
     pub async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), Failure> {
-        self.store.put(&path.into(), bytes.into()).await.map(drop).map_err(|error| self.failure(error))
+        self.check_mount(path)?;
+        let path = path.into();
+        let payload = PutPayload::from(bytes);
+        let Err(error) = self.store().put(&path, payload.clone()).await else { return Ok(()) };
+        if let Medium::Bucket { bucket, sends_checksums } = &*self.medium
+            && error.to_string().contains("400 Bad Request")
+            && bucket.store(true).put(&path, payload).await.is_ok()
+        {
+            sends_checksums.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        Err(self.failure(error))
+    }
+
+    /// Begins a file that is sent in parts.
+    pub async fn upload(&self, path: &str) -> Result<Box<dyn MultipartUpload>, Failure> {
+        self.check_mount(path)?;
+        self.store().put_multipart(&path.into()).await.map_err(|error| self.failure(error))
+    }
+
+    /// Below the mount point of a missing disk, a backup would go on unnoticed on the system's disk.
+    /// A disk that was mounted again may have another number, but it has the line's folder.
+    fn check_mount(&self, file: &str) -> Result<(), Failure> {
+        let Medium::Directory { path, device, .. } = &*self.medium else { return Ok(()) };
+        let file = path.join(file);
+        if file.parent().is_some_and(Path::exists) {
+            return Ok(());
+        }
+        if file.ancestors().find_map(|it| fs::metadata(it).ok()).is_none_or(|found| found.dev() == *device) {
+            return Ok(());
+        }
+        Err(Failure::unreachable(format!(
+            "{} is on another file system than before: mount it again, or restart the writer to begin anew",
+            self.name
+        )))
     }
 
     /// Deletes files that the `proof` shows to be needless.
@@ -120,16 +184,12 @@ impl Target {
     /// # Panics
     /// If it does not.
     pub async fn delete(&self, paths: Vec<String>, proof: Proof) -> Result<(), Failure> {
-        let (kept, kind) = match &proof {
-            Proof::MergedInto(piece) => (piece, "/changes-"),
-            Proof::Expired { newest_snapshot } => (newest_snapshot, "/"),
-        };
         assert!(
-            paths.iter().all(|path| path != kept && path.contains(kind)),
+            paths.iter().all(|path| proof.covers(path)),
             "expected only files that {proof:?} replaces, found {paths:?}"
         );
         let paths = stream::iter(paths).map(|path| Ok(path.into())).boxed();
-        let mut results = self.store.delete_stream(paths);
+        let mut results = self.store().delete_stream(paths);
         while let Some(result) = results.next().await {
             match result {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
@@ -141,7 +201,7 @@ impl Target {
 
     /// Removes the unfinished files of killed writers from a directory, and folders that are empty.
     pub fn remove_remains(&self, line: &Line) {
-        let Some(folder) = self.directory.as_ref().map(|it| it.join(line.folder())) else { return };
+        let Some(folder) = self.directory().map(|it| it.join(line.folder())) else { return };
         // A failure only costs space.
         for file in fs::read_dir(&folder).into_iter().flatten().flatten() {
             if file.file_name().to_string_lossy().contains('#') {
@@ -149,5 +209,35 @@ impl Target {
             }
         }
         let _ = fs::remove_dir(folder);
+    }
+}
+
+/// The listing stays within the lines, because a disk's `lost+found` cannot be read.
+async fn list_directory(store: &LocalFileSystem) -> object_store::Result<Vec<(String, u64)>> {
+    let top = store.list_with_delimiter(None).await?;
+    let folders = top.common_prefixes.iter().filter(|folder| folder.as_ref().starts_with("line-"));
+    let files = stream::iter(folders).flat_map(|folder| store.list(Some(folder)));
+    files.map_ok(|file| (String::from(file.location), file.size)).try_collect().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (recovery): A writer does not make its folders again below the mount point of a disk
+    // that has gone.
+    #[tokio::test]
+    async fn nothing_is_written_to_another_file_system() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut target = Target::open(directory.path(), false).unwrap();
+        let Some(Medium::Directory { device, .. }) = Arc::get_mut(&mut target.medium) else {
+            panic!("expected a directory");
+        };
+        *device += 1;
+        let failure = target.put("line-1-7/verified-1", Vec::new()).await.unwrap_err();
+        assert!(failure.message.unwrap().contains("mount it again"));
+
+        fs::create_dir(directory.path().join("line-1-7")).unwrap();
+        assert_eq!(target.put("line-1-7/verified-1", Vec::new()).await, Ok(()));
     }
 }

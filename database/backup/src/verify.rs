@@ -3,21 +3,26 @@
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde_json::json;
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure, note};
-use synod_client::moment::{Moment, now_millis};
+use synod_client::moment::{exact_time, now_millis, parse_period};
 use synod_client::words::counted;
-use synod_database::Repetition;
 use synod_database::query::fold_hash;
+use synod_database::{Founding, Repetition};
+use synod_datadir::{RestoreError, snapshot_file};
 use synod_storage::kv::FjallKv;
 use synod_storage::mvcc::Revision;
 
-use crate::archive::Archive;
-use crate::catalogue::{File, Hash, Line};
-use crate::output::print;
-use crate::restore::{Course, Selection, repeat, unpack};
+use crate::archive::{Archive, Unfetched, damaged_snapshot};
+use crate::catalogue::{File, Hash, Line, Note};
+use crate::output::{period_words, print, time_and_age};
+use crate::restore::goal::Goal;
+use crate::restore::replay::{Course, repeat};
+use crate::restore::selection::{Selection, newest};
+use crate::scratch;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -26,6 +31,9 @@ pub struct Arguments {
     /// Verify only the newest snapshot, and the changes after it
     #[arg(long)]
     newest: bool,
+    /// Report a problem if the last moment is older than this. An idle cluster's is up to 1m old
+    #[arg(long, value_name = "PERIOD", value_parser = parse_period)]
+    max_age: Option<Duration>,
     /// Where to unpack. It needs room for one snapshot and its store, and nothing stays there
     #[arg(long, value_name = "DIR", default_value = ".")]
     directory: PathBuf,
@@ -41,31 +49,41 @@ struct Finding {
     /// The revisions at which the hash was the cluster's.
     equal: Vec<Revision>,
     problems: Vec<String>,
+    /// Whether a restore that begins at this snapshot would fail or give other keys.
+    is_damaged: bool,
 }
 
 pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     let archive = Archive::open(&arguments.target, &arguments.selection.identity)?;
     let lines = arguments.selection.among(archive.lines()?)?;
+    let current = newest(&lines);
+    let chosen = if arguments.newest { current.clone() } else { Vec::from_iter(&lines) };
     let skipped = |count: usize| if arguments.newest { count - 1 } else { 0 };
-    let (mut parts, mut hashes, mut problems) = (Vec::new(), 0, 0);
-    for line in lines.iter().skip(skipped(lines.len())) {
+    let mut parts = Vec::new();
+    let mut hashes = 0;
+    let mut problems = 0;
+    for line in chosen {
         let before = (hashes, problems);
         for (rank, snapshot) in line.snapshots.iter().enumerate().skip(skipped(line.snapshots.len())) {
+            let next = line.snapshots.get(rank + 1);
             let mut finding = Finding::default();
-            match verify(
-                &archive,
-                line,
-                (snapshot, line.snapshots.get(rank + 1)),
-                &arguments.directory,
-                &mut finding,
-            ) {
-                Err(failure) if failure.exit == Exit::Bad => finding.problems.extend(failure.message),
+            match verify(&archive, line, (snapshot, next), &arguments.directory, &mut finding) {
+                Err(failure) if failure.exit == Exit::Bad => {
+                    // A piece whose key was not given may be sound.
+                    finding.is_damaged |=
+                        failure.message.as_ref().is_none_or(|it| !it.contains("--identity"));
+                    finding.problems.extend(failure.message);
+                }
                 result => result?,
+            }
+            if finding.is_damaged {
+                leave_note(&archive, &line.note_path(Note::Damaged, snapshot));
             }
             if !is_json {
                 print(&finding.describe(line, snapshot))?;
             }
-            (hashes, problems) = (hashes + finding.equal.len(), problems + finding.problems.len());
+            hashes += finding.equal.len();
+            problems += finding.problems.len();
             parts.push(json!({
                 "line": line.number,
                 "snapshot": snapshot.path,
@@ -76,14 +94,16 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
             }));
         }
         if hashes > before.0 && problems == before.1 {
-            let noted =
-                archive.runtime.block_on(archive.target.put(&line.verified_path(now_millis()), Vec::new()));
-            noted.unwrap_or_else(|_| {
-                note!("Note: the target is not writable, so it does not show this verification.")
-            });
+            leave_note(&archive, &line.verified_path(now_millis()));
         }
     }
+    let last_millis = current.iter().map(|line| line.last_millis()).max().unwrap_or(0);
+    let age = Duration::from_millis(now_millis().saturating_sub(last_millis));
+    let exceeded = arguments.max_age.filter(|limit| age > *limit);
     let (exit, verdict) = match (problems, hashes) {
+        (0, _) if let Some(limit) = exceeded => {
+            (Exit::Bad, format!("The backup is older than {} (--max-age).", period_words(limit)))
+        }
         (0, 0) => (
             Exit::Partial,
             "The files can be restored, but there is no hash of the cluster to compare.".into(),
@@ -91,10 +111,12 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
         (0, _) => (Exit::Fine, "The backup can be restored, and gives the cluster's hashes.".into()),
         _ => (Exit::Bad, format!("The backup has {}.", counted(problems, "problem"))),
     };
-    print(&format!(
-        "{}\n",
-        if is_json { json!({ "verdict": verdict, "parts": parts }).to_string() } else { verdict }
-    ))?;
+    if is_json {
+        let result = json!({ "verdict": verdict, "last_time": exact_time(last_millis), "parts": parts });
+        print(&format!("{result}\n"))?;
+    } else {
+        print(&format!("The last moment is {}.\n{verdict}\n", time_and_age(last_millis)))?;
+    }
     Ok(exit)
 }
 
@@ -117,7 +139,8 @@ fn verify(
     }
     let until = next.map_or(Revision::MAX, |next| next.to.revision).min(chain.end.revision);
     let what = format!("Unpacking revision {}", snapshot.to.revision);
-    let (_scratch, mut founding) = show_time(&what, || unpack(archive, snapshot, directory))?;
+    let scratch = scratch::create(directory, "synod-backup-")?;
+    let mut founding = show_time(&what, || unpack(archive, snapshot, scratch.path()))?;
     let is_within = |hash: &&Hash| (snapshot.to.revision..=until).contains(&hash.revision);
     let mut hashes = VecDeque::from_iter(line.hashes.iter().filter(is_within));
     let visit = &mut |store: &mut Repetition<'_, FjallKv>| {
@@ -130,10 +153,13 @@ fn verify(
                 let found = store.view().hash_kv(expected.revision).map_err(failed)?.hash;
                 match fold_hash(found) {
                     found if found == expected.hash => finding.equal.push(expected.revision),
-                    found => finding.problems.push(format!(
-                        "revision {} has the hash {found}, and the cluster had {}",
-                        expected.revision, expected.hash
-                    )),
+                    found => {
+                        finding.is_damaged = true;
+                        finding.problems.push(format!(
+                            "revision {} has the hash {found}, and the cluster had {}",
+                            expected.revision, expected.hash
+                        ));
+                    }
                 }
             }
         }
@@ -145,9 +171,26 @@ fn verify(
         line,
         snapshot,
         &mut founding,
-        Course { goal: Moment::Revision(until), is_strict: true, needs_history: true, visit },
+        Course { goal: Goal::of_revision(until), is_strict: true, needs_history: true, visit },
     )
     .map(drop)
+}
+
+fn unpack(archive: &Archive, snapshot: &File, scratch: &Path) -> Result<Founding<FjallKv>, Failure> {
+    let path = archive.snapshot(snapshot, scratch).map_err(|unfetched| match unfetched {
+        Unfetched::Damaged(failure) | Unfetched::Locked(failure) | Unfetched::Failed(failure) => failure,
+    })?;
+    snapshot_file::unpack(&path, scratch).map_err(|error| match error {
+        RestoreError::NoCopy { found, .. } => damaged_snapshot(snapshot, &found),
+        error => Failure::internal(error.to_string()),
+    })
+}
+
+/// Stores an empty file, whose name tells the writer and `synod backup list` what was found.
+fn leave_note(archive: &Archive, path: &str) {
+    if archive.runtime.block_on(archive.target.put(path, Vec::new())).is_err() {
+        note!("Note: the target is not writable, so it does not show this verification.");
+    }
 }
 
 impl Finding {

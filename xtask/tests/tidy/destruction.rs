@@ -136,7 +136,11 @@ const ACTS: &[Act] = &[
     },
     Act {
         calls: &["target.delete("],
-        callers: &["database/backup/src/writer/follower.rs", "database/backup/src/writer/upkeep.rs"],
+        callers: &[
+            "database/backup/src/removal.rs",
+            "database/backup/src/writer/follower.rs",
+            "database/backup/src/writer/upkeep.rs",
+        ],
         is_in_manual: true,
     },
 ];

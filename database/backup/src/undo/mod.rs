@@ -18,18 +18,21 @@ use synod_api::etcdserverpb::{
     Compare, DeleteRangeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use synod_api::mvccpb::KeyValue;
-use synod_cli_support::progress::{show_time, show_while};
+use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
 use synod_client::errors::COMPACTED;
 use synod_client::moment::{Moment, format_time, time_of};
 use synod_client::{self as client, Client, OPEN, Repeat, call, prefix_end};
 use synod_ctl::shard::confirm;
 use synod_ctl::{Context, block_on};
+use synod_database::Repetition;
+use synod_storage::kv::FjallKv;
 use synod_storage::mvcc;
 
 use self::plan::{Fate, Keys, Rules, Step, plan};
 use crate::output::print;
-use crate::restore::{Restore, Selection};
+use crate::restore::Restore;
+use crate::restore::selection::Selection;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +41,7 @@ Examples:
   synod undo --prefix /app/ --to 9179870 --from-backup s3://backups/prod
 
 Times are in UTC unless they have an offset. It shows first what it would
-change. The exit code is 2 if a key has changed since that preview.
+change. The exit code is 2 if a key of that preview was not written.
 ";
 const PAGE_KEYS: i64 = 256;
 /// The most bytes of a prefix at one revision. All are kept in memory.
@@ -91,31 +94,21 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let key = if prefix.is_empty() { Bytes::from_static(OPEN) } else { prefix.clone() };
     let all =
         RangeRequest { key, range_end: prefix_end(&prefix), limit: PAGE_KEYS, ..RangeRequest::default() };
+    let mut selection = arguments.selection.clone();
     let (then, revision) = match &arguments.from_backup {
         Some(target) => {
-            let restore = Restore::plan(target, &arguments.selection, Some(arguments.to))?;
-            show_time("Reading the backup", || read_backup(&restore, arguments, &all))?
+            let restore = Restore::plan(target, &selection, Some(arguments.to))?;
+            selection.line = Some(restore.line());
+            read_backup(restore, arguments, &all)?
         }
-        None => {
-            block_on(read_past(&client, &all, arguments.to, "Add --from-backup with a continuous backup"))?
-        }
+        None => block_on(read_past(&client, &all, arguments.to))?,
     };
+    let at_end =
+        arguments.until.map(|until| read_end(&client, arguments, &selection, &all, until)).transpose()?;
+    if at_end.as_ref().is_some_and(|(_, end)| *end < revision) {
+        return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
+    }
     let (mut steps, previewed, first_deletion) = block_on(async {
-        let at_end = match arguments.until {
-            Some(until) => Some(
-                read_past(
-                    &client,
-                    &RangeRequest { keys_only: true, ..all.clone() },
-                    until,
-                    "Leave out --until",
-                )
-                .await?,
-            ),
-            None => None,
-        };
-        if arguments.from_backup.is_none() && at_end.as_ref().is_some_and(|(_, end)| *end < revision) {
-            return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
-        }
         let (now, previewed) = read(&client, all.clone()).await?;
         let rules = Rules {
             at_end: at_end.as_ref().map(|(keys, _)| keys),
@@ -162,7 +155,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         print(&report::outcome(&steps, reverse, result.is_ok()))?;
     }
     result.map_err(|failure| failure.within("the undo is not complete; repeat it for the other keys"))?;
-    Ok(if steps.iter().any(|step| step.fate == Fate::IsOvertaken) { Exit::Partial } else { Exit::Fine })
+    Ok(if steps.iter().any(|step| step.fate.is_failure()) { Exit::Partial } else { Exit::Fine })
 }
 
 /// Collects pages of keys up to the limit. Returns the first key of the next page.
@@ -196,27 +189,50 @@ async fn read(client: &Client, mut request: RangeRequest) -> Result<(Keys, i64),
     }
 }
 
-async fn read_past(
+/// The keys at the end of the mistake, without their values.
+fn read_end(
     client: &Client,
+    arguments: &Arguments,
+    selection: &Selection,
     all: &RangeRequest,
-    at: Moment,
-    cure: &str,
+    until: Moment,
 ) -> Result<(Keys, i64), Failure> {
+    let names = RangeRequest { keys_only: true, ..all.clone() };
+    // The cluster is asked first, because the backup may not have reached the moment yet.
+    match (block_on(read_past(client, &names, until)), &arguments.from_backup) {
+        (Err(failure), Some(target)) if failure.exit == Exit::Bad => {
+            read_backup(Restore::plan(target, selection, Some(until))?, arguments, &names)
+        }
+        (result, _) => result,
+    }
+}
+
+async fn read_past(client: &Client, all: &RangeRequest, at: Moment) -> Result<(Keys, i64), Failure> {
     let revision = at.revision(client).await?;
     read(client, RangeRequest { revision, ..all.clone() }).await.map_err(|failure| {
         match failure.message.as_deref() {
-            Some(COMPACTED) => {
-                Failure::refused(format!("the cluster has compacted revision {revision}. {cure}"))
-            }
+            Some(COMPACTED) => Failure::refused(format!(
+                "the cluster has compacted revision {revision}. Add --from-backup with a continuous backup"
+            )),
             _ => failure,
         }
     })
 }
 
-fn read_backup(restore: &Restore, arguments: &Arguments, all: &RangeRequest) -> Result<(Keys, i64), Failure> {
+fn read_backup(
+    mut restore: Restore,
+    arguments: &Arguments,
+    all: &RangeRequest,
+) -> Result<(Keys, i64), Failure> {
+    restore.rehearse(&arguments.directory, |store| read_store(store, all))
+}
+
+fn read_store(store: &Repetition<'_, FjallKv>, all: &RangeRequest) -> Result<(Keys, i64), Failure> {
     let range = mvcc::KeyRange { key: all.key.clone(), end: all.range_end.clone() };
-    let (mut request, mut keys, mut bytes) =
-        (mvcc::RangeRequest { range, limit: PAGE_KEYS, ..Default::default() }, Keys::new(), 0);
+    let mut request =
+        mvcc::RangeRequest { range, limit: PAGE_KEYS, keys_only: all.keys_only, ..Default::default() };
+    let mut keys = Keys::new();
+    let mut bytes = 0;
     let convert = |mvcc::KeyValue { key, value, create_revision, mod_revision, version, lease }| KeyValue {
         key,
         value,
@@ -225,15 +241,13 @@ fn read_backup(restore: &Restore, arguments: &Arguments, all: &RangeRequest) -> 
         version,
         lease,
     };
-    restore.rehearse(&arguments.directory, |store| {
-        loop {
-            let page = store.view().range(&request).map_err(|error| Failure::internal(error.to_string()))?;
-            match add_page(&mut keys, &mut bytes, page.kvs.into_iter().map(convert).collect(), page.more)? {
-                Some(next) => request.range.key = next,
-                None => return Ok((keys, store.position().0)),
-            }
+    loop {
+        let page = store.view().range(&request).map_err(|error| Failure::internal(error.to_string()))?;
+        match add_page(&mut keys, &mut bytes, page.kvs.into_iter().map(convert).collect(), page.more)? {
+            Some(next) => request.range.key = next,
+            None => return Ok((keys, store.position().0)),
         }
-    })
+    }
 }
 
 async fn ended_leases(client: &Client, keys: &Keys) -> Result<BTreeSet<i64>, Failure> {
@@ -280,6 +294,10 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
                 step.fate = Fate::IsOvertaken;
                 return Ok(());
             }
+            Ok(Err(status)) if is_too_large(status.message()) => {
+                step.fate = Fate::IsTooLarge;
+                return Ok(());
+            }
             Ok(Err(status))
                 if !client::is_lost_connection(&status) && !client::is_cured_by_login(status.message()) =>
             {
@@ -312,6 +330,11 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
         writes.buffer_unordered(REQUESTS_MAX).try_collect(),
     )
     .await
+}
+
+/// The server refuses a request in one way, and gRPC a much larger one in another.
+fn is_too_large(message: &str) -> bool {
+    message.ends_with("request is too large") || message.contains("received message larger than max")
 }
 
 /// Writes the key if it is still as in the preview, and otherwise reads it.

@@ -19,6 +19,10 @@ pub enum Fate {
     /// It has changed after the end of the mistake.
     HasChangedSince,
     HasLostLease,
+    /// It is a client's place in a lock or an election, which only that client may take or give up.
+    IsOfLock,
+    /// The cluster has refused the request that would write it.
+    IsTooLarge,
     /// It has changed between the preview and the write, or its lease has ended then.
     IsOvertaken,
 }
@@ -26,6 +30,11 @@ pub enum Fate {
 impl Fate {
     pub fn writes(self) -> bool {
         self <= Fate::IsDeleted
+    }
+
+    /// Whether the preview has promised a write that has not happened.
+    pub fn is_failure(self) -> bool {
+        matches!(self, Fate::IsTooLarge | Fate::IsOvertaken)
     }
 }
 
@@ -59,6 +68,7 @@ pub fn plan(then: &Keys, now: &Keys, rules: &Rules<'_>) -> Vec<Step> {
         };
         let fate = match (old, new) {
             (Some(old), Some(new)) if is_as(new, old) => return None,
+            _ if old.into_iter().chain(new).any(is_of_lock) => Fate::IsOfLock,
             _ if rules.at_end.is_some_and(|keys| revision(keys.get(key)) != revision(new)) => {
                 Fate::HasChangedSince
             }
@@ -75,6 +85,11 @@ pub fn plan(then: &Keys, now: &Keys, rules: &Rules<'_>) -> Vec<Step> {
         Some(Step { key: key.clone(), fate, revision: revision(new), version })
     };
     BTreeSet::from_iter(then.keys().chain(now.keys())).into_iter().filter_map(step).collect()
+}
+
+/// The locks and elections of etcd's clients and servers name a key after its own lease.
+fn is_of_lock(version: &KeyValue) -> bool {
+    version.lease != 0 && version.key.ends_with(format!("/{:x}", version.lease).as_bytes())
 }
 
 #[cfg(test)]
@@ -122,5 +137,16 @@ mod tests {
         let at_end = keys(&[("a", "1", 2, 2, 0), ("b", "2", 3, 11, 0)]);
         let later = HasChangedSince;
         assert_eq!(fates(Some(&at_end), true, false), [later, GetsEarlierValue, later, HasLostLease, later]);
+    }
+
+    // Guarantee (recovery): An undo neither takes a lock that was released, nor releases one.
+    #[test]
+    fn the_keys_of_locks_are_left_alone() {
+        let then = keys(&[("lock/1f", "", 2, 2, 0x1f), ("service/1f", "", 3, 3, 7)]);
+        let now = keys(&[("lock/2a", "", 9, 9, 0x2a)]);
+        let rules =
+            Rules { at_end: None, ended_leases: &BTreeSet::new(), deletes_new: true, drops_leases: true };
+        let fates = Vec::from_iter(plan(&then, &now, &rules).iter().map(|step| step.fate));
+        assert_eq!(fates, [IsOfLock, IsOfLock, ComesBack]);
     }
 }

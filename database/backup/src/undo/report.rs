@@ -10,7 +10,7 @@ use super::plan::{Fate, Step};
 const NAMED_MAX: usize = 10;
 
 /// Each fate with its name in JSON, and its words for one key and for several.
-const FATES: [(Fate, &str, &str, &str); 7] = [
+const FATES: [(Fate, &str, &str, &str); 9] = [
     (Fate::ComesBack, "comes_back", "comes back", "come back"),
     (Fate::GetsEarlierValue, "gets_earlier_value", "gets its earlier value", "get their earlier values"),
     (Fate::IsDeleted, "deleted", "is deleted", "are deleted"),
@@ -31,6 +31,18 @@ const FATES: [(Fate, &str, &str, &str); 7] = [
         "lease_ended",
         "is left alone, since its lease has ended (see --without-leases)",
         "are left alone, since their leases have ended (see --without-leases)",
+    ),
+    (
+        Fate::IsOfLock,
+        "lock",
+        "is left alone, since it belongs to a lock or an election",
+        "are left alone, since they belong to locks or elections",
+    ),
+    (
+        Fate::IsTooLarge,
+        "too_large",
+        "was left alone, since its value is too large for the cluster's --max-request-bytes",
+        "were left alone, since their values are too large for the cluster's --max-request-bytes",
     ),
     (
         Fate::IsOvertaken,
@@ -59,7 +71,8 @@ pub fn preview(steps: &[Step], first_deletion: Option<String>) -> String {
 }
 
 pub fn outcome(steps: &[Step], reverse: Option<String>, is_complete: bool) -> String {
-    let mut text = paragraph(steps, FATES[FATES.len() - 1]);
+    let failed = FATES.into_iter().filter(|(fate, ..)| fate.is_failure());
+    let mut text = String::from_iter(failed.map(|fate| paragraph(steps, fate)));
     let count = steps.iter().filter(|step| step.fate.writes()).count();
     text.extend((is_complete && count > 0).then(|| format!("Changed {}.\n", counted(count, "key"))));
     text + &reverse.map(|command| format!("To undo this: {command}\n")).unwrap_or_default()

@@ -12,7 +12,7 @@ use synod_database::codec::Codec;
 use synod_storage::mvcc::LeaseId;
 use tokio::time::{Instant, sleep_until};
 
-use super::{End, RETRY_AFTER, Trouble, Writer};
+use super::{End, Job, RETRY_AFTER, Trouble, Writer, timed};
 use crate::catalogue::Position;
 use crate::encryption::Sealer;
 use crate::target::Proof;
@@ -60,7 +60,7 @@ impl<'w> Follower<'w> {
     pub fn new(writer: &'w Writer<'w>, position: Option<Position>) -> Follower<'w> {
         Follower {
             writer,
-            client: writer.client.clone(),
+            client: writer.job.client.clone(),
             position,
             wanted: Wanted { marked: position.map_or(i64::MAX, |it| it.revision - 1), ..Wanted::default() },
             leases: None,
@@ -75,7 +75,7 @@ impl<'w> Follower<'w> {
     pub async fn run(&mut self, is_stopping: &Cell<bool>) -> End {
         let mut trouble = Trouble::default();
         loop {
-            let (next, is_last) = (Instant::now() + self.writer.arguments.every, is_stopping.get());
+            let (next, is_last) = (Instant::now() + self.writer.job.arguments.every, is_stopping.get());
             let result = match self.step().await {
                 Ok(true) if is_last => return End::Stopped,
                 Ok(is_current) => Ok(is_current),
@@ -87,7 +87,7 @@ impl<'w> Follower<'w> {
                 }
             };
             let rests = result == Ok(true);
-            trouble.report(result.map(drop)).await;
+            trouble.report(self.writer.job, result.map(drop)).await;
             while rests && !is_stopping.get() && Instant::now() < next {
                 sleep_until(next.min(Instant::now() + RETRY_AFTER)).await;
             }
@@ -99,7 +99,8 @@ impl<'w> Follower<'w> {
         let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
         self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
         self.wanted.after = self.position.map(|it| it.revision);
-        let mut frame = match cluster::frame(&self.client, &self.wanted).await {
+        let fetched = timed(cluster::frame(&self.client, &self.wanted), |frame| frame.millis).await;
+        let (mut frame, reading) = match fetched {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
                 // A restored cluster has compacted everything, and needs a new line instead.
                 let record = self.writer.record.borrow().clone();
@@ -116,8 +117,10 @@ impl<'w> Follower<'w> {
             Err(failure) if failure.message.as_deref() == Some(FUTURE_REVISION) => {
                 return Err(Halt::End(End::Forked));
             }
-            frame => frame?,
+            fetched => fetched?,
         };
+        self.writer.clock.borrow_mut().observe(frame.marks.last().copied(), reading);
+        frame.millis = self.writer.clock.borrow().time(reading);
         if self.position.is_some_and(|it| frame.index < it.index) {
             // A forced start has lost entries that made no revision, such as changes of users.
             return Err(Halt::End(End::Forked));
@@ -140,7 +143,7 @@ impl<'w> Follower<'w> {
         }
         self.complete_millis = millis;
         let (saved, users) = (frame.until, self.wanted.users.unwrap_or_default());
-        let (record, has_snapshot) = (self.writer.record.borrow().clone(), self.writer.has_snapshot());
+        let (record, has_snapshot) = (self.writer.record.borrow().clone(), self.writer.is_sound());
         if (record.saved, record.users, record.has_snapshot) != (saved, users, has_snapshot) {
             self.report(Record { saved, users, saved_millis: millis, has_snapshot, ..record }).await?;
         }
@@ -206,8 +209,15 @@ impl<'w> Follower<'w> {
         if let Some(to) = self.position.filter(|_| paths.len() >= MERGED_PIECES_MIN) {
             let (merged, _) = self.put(from, to, millis, &frames).await?;
             paths.retain(|path| *path != merged);
-            let target = self.writer.target.clone();
-            tokio::spawn(async move { drop(target.delete(paths, Proof::MergedInto(merged)).await) });
+            let target = self.writer.job.target.clone();
+            tokio::spawn(async move {
+                if let Err(failure) = target.delete(paths, Proof::MergedInto(merged)).await {
+                    tracing::warn!(
+                        "merged pieces stay until they expire: {}",
+                        failure.message.unwrap_or_default()
+                    );
+                }
+            });
         }
         Ok(())
     }
@@ -220,7 +230,7 @@ impl<'w> Follower<'w> {
         millis: u64,
         frames: &[u8],
     ) -> Result<(String, u64), Failure> {
-        let Writer { line, target, recipients, .. } = self.writer;
+        let Writer { line, job: Job { target, recipients, .. }, .. } = self.writer;
         let (path, mut sealer) =
             (line.piece_path(from, to, millis, self.writer.is_encrypted()), Sealer::new(recipients));
         let mut bytes = sealer.add(&piece::encode(&path, frames));

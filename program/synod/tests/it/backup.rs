@@ -13,25 +13,25 @@ use crate::shards::start_four;
 
 const PAGE: &str = "docs/operate/backup.md";
 /// A pair of keys of age that protects nothing.
-const PUBLIC_KEY: &str = "age194x2pkxxnzk778eh3sd4leyye2ezddllu0v9e4lv59lh6h40kyusds26uw";
-const PRIVATE_KEY: &str = "AGE-SECRET-KEY-10GECC4YQWA5ZTWEP4XCTEFDX3RQWCE87TR48YFUL9LVKWX77FYCQ48Q7YZ";
+pub const PUBLIC_KEY: &str = "age194x2pkxxnzk778eh3sd4leyye2ezddllu0v9e4lv59lh6h40kyusds26uw";
+pub const PRIVATE_KEY: &str = "AGE-SECRET-KEY-10GECC4YQWA5ZTWEP4XCTEFDX3RQWCE87TR48YFUL9LVKWX77FYCQ48Q7YZ";
 
-fn json_of(machine: &Machine, command: &str) -> Value {
+pub fn json_of(machine: &Machine, command: &str) -> Value {
     serde_json::from_str(&machine.ok(&format!("synod {command} -w json"))).expect(command)
 }
 
-fn revision(machine: &Machine) -> i64 {
+pub fn revision(machine: &Machine) -> i64 {
     json_of(machine, "get x")["header"]["revision"].as_i64().expect("a revision")
 }
 
-fn start_backup(machine: &Machine, flags: &str) -> Member {
+pub fn start_backup(machine: &Machine, flags: &str) -> Member {
     let writer = machine.start(&format!("exec synod backup run --every 20ms --hash-every 50ms {flags}"));
     wait_for_backup(machine, &writer);
     writer
 }
 
 /// Waits until the backup has a snapshot and the cluster's revision, and returns that.
-fn wait_for_backup(machine: &Machine, writer: &Member) -> i64 {
+pub fn wait_for_backup(machine: &Machine, writer: &Member) -> i64 {
     let revision = revision(machine);
     wait_for(|| match machine.run("synod backup status") {
         (0, text, _) if text.contains(&format!("has revision {revision},")) => Ok(revision),
@@ -40,11 +40,11 @@ fn wait_for_backup(machine: &Machine, writer: &Member) -> i64 {
 }
 
 /// The paths of the files of one kind in the directory `b`.
-fn files(machine: &Machine, kind: &str) -> Vec<String> {
+pub fn files(machine: &Machine, kind: &str) -> Vec<String> {
     machine.run(&format!("ls b/*/{kind}-* | grep -v '#'")).1.lines().map(str::to_owned).collect()
 }
 
-fn wait_for_hash(machine: &Machine) {
+pub fn wait_for_hash(machine: &Machine) {
     let hash = format!("hash-{:012}", revision(machine));
     wait_until(|| files(machine, "hash").iter().any(|file| file.contains(&hash)));
 }
@@ -64,7 +64,7 @@ fn marked_time(machine: &Machine) -> String {
 }
 
 /// Restores a member on another machine, and starts it.
-fn restored(from: &Machine, target: &str, flags: &str) -> (Machine, Member) {
+pub fn restored(from: &Machine, target: &str, flags: &str) -> (Machine, Member) {
     let (other, source) = (Machine::new(), from.path("").display().to_string());
     other.ok(&format!(
         "cd {source} && synod snapshot restore {target} {flags} --name a --data-dir {}",

@@ -5,8 +5,11 @@ mod alerts;
 #[cfg(feature = "available")]
 mod available;
 mod backup;
+mod backup_s3;
+mod backup_upkeep;
 mod check;
 mod etcdctl;
+mod fake_s3;
 mod force;
 #[cfg(target_os = "linux")]
 mod full_disk;

@@ -13,7 +13,7 @@ use synod_storage::mvcc::StoreError;
 
 use super::MemberHandle;
 use super::pages::Pages;
-use crate::engine::state::backups::unix_millis;
+use crate::engine::state::backups::{retain_expected, unix_millis};
 use crate::member_api::{BackupApi, Consistency, RequestError};
 use crate::proto::backup::{self as pb, TimeRequest, TimeResponse};
 
@@ -98,7 +98,8 @@ impl BackupApi for MemberHandle {
     }
 
     fn oldest_age(&self) -> Option<Duration> {
-        let all = self.shared.review_backups().unwrap_or_default().into_iter();
-        all.filter(|(record, _)| !record.is_inherited()).map(|(_, age)| age).max()
+        let mut backups = self.shared.review_backups().unwrap_or_default();
+        retain_expected(&mut backups);
+        backups.into_iter().map(|(_, age)| age).max()
     }
 }

@@ -21,6 +21,10 @@ struct Seen {
     complete_at: u64,
     /// Since when it has had no snapshot.
     useless_since: Option<u64>,
+    /// The time in its record, which is from another machine's clock.
+    saved_millis: u64,
+    /// When that time was first seen. The backup cannot be newer than that.
+    reported_at: u64,
 }
 
 pub struct Backups {
@@ -50,9 +54,14 @@ impl Backups {
     ) -> Vec<(Record, Duration)> {
         self.seen().retain(|line, _| records.iter().any(|record| record.line == *line));
         let with_age = |record: Record| {
-            let lag = self.lag(&record, store, now);
+            // A restored cluster is without a backup since its start, not since 1970.
+            let lag = if record.is_inherited() { Duration::ZERO } else { self.lag(&record, store, now) };
             let mut all = self.seen();
             let seen = all.entry(record.line).or_default();
+            if seen.saved_millis != record.saved_millis {
+                seen.saved_millis = record.saved_millis;
+                seen.reported_at = now;
+            }
             seen.complete_at = if record.is_complete(store) { now } else { seen.complete_at };
             seen.useless_since = (!record.has_snapshot).then(|| seen.useless_since.unwrap_or(now));
             let useless = seen.useless_since.map_or(0, |since| now.saturating_sub(since));
@@ -63,13 +72,23 @@ impl Backups {
 
     /// At least the age of the first change that a backup lacks.
     pub fn lag(&self, record: &Record, store: (Revision, AuthVersion), now: u64) -> Duration {
-        let complete_at = self.seen().get(&record.line).map_or(0, |seen| seen.complete_at);
-        let since = if record.is_complete(store) { now } else { record.saved_millis.max(complete_at) };
+        let seen = self.seen().get(&record.line).copied().unwrap_or_default();
+        let reported_at = if seen.saved_millis == record.saved_millis { seen.reported_at } else { now };
+        let saved_at = record.saved_millis.min(reported_at);
+        let since = if record.is_complete(store) { now } else { saved_at.max(seen.complete_at) };
         Duration::from_millis(now.saturating_sub(since))
     }
 
     fn seen(&self) -> MutexGuard<'_, BTreeMap<u64, Seen>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Drops the records that a restored cluster has inherited, once it has a backup of its own. Until
+/// then they show that its writer was not started.
+pub fn retain_expected(backups: &mut Vec<(Record, Duration)>) {
+    if backups.iter().any(|(record, _)| !record.is_inherited()) {
+        backups.retain(|(record, _)| !record.is_inherited());
     }
 }
 
@@ -83,12 +102,38 @@ mod tests {
     fn a_backup_ages_only_while_it_lacks_something() {
         let backups = Backups::default();
         let age = |has_snapshot, revision, second: u64| {
-            let record = Record { saved: 7, saved_millis: 1_000, has_snapshot, ..Record::default() };
+            let record =
+                Record { writer: 1, saved: 7, saved_millis: 1_000, has_snapshot, ..Record::default() };
             backups.review(vec![record], (revision, AuthVersion::default()), second * 1_000)[0].1.as_secs()
         };
         assert_eq!([age(false, 7, 1), age(false, 7, 90), age(true, 7, 91)], [0, 89, 0]);
         assert_eq!([age(true, 7, 500), age(true, 8, 501), age(true, 9, 600)], [0, 1, 100]);
         let other_users = (0, AuthVersion { enabled: true, revision: 2 });
         assert_eq!(backups.lag(&Record::default(), other_users, 700_000).as_secs(), 200);
+    }
+
+    #[test]
+    fn a_time_from_the_future_does_not_keep_a_backup_young() {
+        let backups = Backups::default();
+        let record = Record { writer: 1, saved_millis: 3_600_000, has_snapshot: true, ..Record::default() };
+        let age = |now| backups.review(vec![record.clone()], (8, AuthVersion::default()), now)[0].1.as_secs();
+        assert_eq!(age(1_000), 0);
+        assert_eq!(age(91_000), 90);
+    }
+
+    // Guarantee (recovery): A cluster that was restored from one with a backup counts as having an
+    // old backup until a writer is started, or the backup is forgotten.
+    #[test]
+    fn an_inherited_backup_ages_until_there_is_another() {
+        let backups = Backups::default();
+        let ages = |records: &[Record], now| {
+            let mut found = backups.review(records.to_vec(), (8, AuthVersion::default()), now);
+            retain_expected(&mut found);
+            Vec::from_iter(found.iter().map(|(_, age)| age.as_secs()))
+        };
+        let own = Record { line: 1, writer: 1, saved: 8, has_snapshot: true, ..Record::default() };
+        assert_eq!(ages(&[Record::default()], 500_000), [0]);
+        assert_eq!(ages(&[Record::default()], 590_000), [90]);
+        assert_eq!(ages(&[Record::default(), own], 591_000), [0]);
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::store_format::CONVERT_AFTER;
 use crate::engine::handle::MemberHandle;
 use crate::engine::options::RevisionTimes;
-use crate::engine::state::backups::unix_millis;
+use crate::engine::state::backups::{retain_expected, unix_millis};
 
 /// A clock before 2025 was never set. Its time would drop all marks.
 const PLAUSIBLE_MILLIS_MIN: u64 = 1_735_689_600_000;
@@ -33,7 +33,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
             upgraded_at = Instant::now();
         }
         let mut backups = shared.review_backups().unwrap_or_default();
-        backups.retain(|(record, _)| !record.is_inherited());
+        retain_expected(&mut backups);
         if !handle.leads() {
             warned.clear();
             continue;
@@ -47,7 +47,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
         let Ok((last, _)) = shared.view().and_then(|view| times::split(&*view, |_| true, 0)) else {
             continue;
         };
-        let is_in_use = last.is_some() || !backups.is_empty();
+        let is_in_use = last.is_some() || backups.iter().any(|(record, _)| !record.is_inherited());
         let is_on = match mode {
             RevisionTimes::Automatic => is_in_use || is_founding || upgraded_at.elapsed() > CONVERT_AFTER,
             mode => mode == RevisionTimes::On,
@@ -70,7 +70,7 @@ fn log(Record { line, target, saved, .. }: &Record, age: Duration, warned: &mut 
         tracing::warn!(
             backup = ?target,
             revision = saved,
-            "the backup is {} s old. Look at the log of `synod backup run`, or end it with `synod backup forget`",
+            "the backup is {} s old. Start `synod backup run` or look at its log, or end it with `synod backup forget`",
             age.as_secs()
         );
     }

@@ -8,7 +8,6 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use synod_backup::{Restore, Selection, is_target};
-use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::Moment;
 use synod_server::engine::{RestoreError, RestorePlan, Restored, StartError, has_data_of_etcd};
@@ -144,23 +143,25 @@ fn restore_backup(
     if std::fs::read_dir(directory.join("member")).is_ok_and(|mut files| files.next().is_some()) {
         return Err(Failure::usage(RestoreError::Exists(directory.clone()).to_string()));
     }
-    let restore = Restore::plan(&arguments.file, &arguments.selection, arguments.to)?;
+    let mut restore = Restore::plan(&arguments.file, &arguments.selection, arguments.to)?;
     // It has a fixed name, so that the next restore removes the remains of a crash.
     let scratch = directory.join("backup.restoring");
     let unusable = |error| Failure::usage(format!("{}: {error}", scratch.display()));
     std::fs::create_dir_all(&scratch).map_err(unusable)?;
     synod_backup::scratch::remove_at_signal(&scratch);
-    let mut repeated = Ok(0);
-    let restored = show_time("Fetching the snapshot", || restore.snapshot(&scratch)).and_then(|path| {
-        serving::restore(config, &path, &plan, &mut |founding| {
-            let result = restore.repeat(founding, plan.bump_revision == 0);
-            let id = result.as_ref().map(|(_, id)| *id).map_err(|_| StartError::Config(String::new()).into());
-            repeated = result.map(|(revision, _)| revision);
-            id
-        })
+    let restored = restore.with_snapshot(&scratch, |restore, path| {
+        // The error of the continuation has another type, which would lose the exit code.
+        let mut failure = None;
+        let restored = serving::restore(config, path, &plan, &mut |founding| {
+            restore.repeat(founding, plan.bump_revision == 0).map_err(|found| {
+                failure = Some(found);
+                StartError::Config(String::new()).into()
+            })
+        });
+        failure.map_or(restored, Err)
     });
     std::fs::remove_dir_all(&scratch).map_err(unusable)?;
-    let (revision, (restored, mut notes)) = (repeated?, restored?);
+    let (restored, mut notes) = restored?;
     let lacks = restore.lacks();
     for part in &lacks {
         notes.push(format!(
@@ -171,7 +172,8 @@ fn restore_backup(
         notes.push(format!("with --to {earlier}, a restore gives an earlier moment that has all keys."));
     }
     notes.push(format!(
-        "the keys are those of revision {revision}. Give {} to the other members.",
+        "the keys are those of {}. Give {} to the other members.",
+        restore.moment(),
         restore.flags()
     ));
     Ok((restored, notes))

@@ -1,0 +1,149 @@
+//! Repeats the changes after a snapshot.
+
+use synod_cli_support::progress::ProgressLine;
+use synod_cli_support::{Failure, note};
+use synod_database::backup::Frame;
+use synod_database::{Founding, Repetition};
+use synod_storage::kv::FjallKv;
+use synod_storage::mvcc::{Revision, StoreError};
+
+use super::goal::Goal;
+use crate::archive::{Archive, Unread, damaged_snapshot};
+use crate::catalogue::{File, Line};
+
+/// The listings in a row that bring nothing, after which a piece counts as missing.
+const LISTINGS_MAX: usize = 2;
+
+/// Where a repetition ends, and what it does on its way.
+pub struct Course<'a> {
+    pub goal: Goal,
+    /// Whether a damaged piece is an error even if the store has all its keys already.
+    pub is_strict: bool,
+    /// Whether the store is read at earlier revisions than the goal.
+    pub needs_history: bool,
+    /// It is called at the beginning and after each frame. It returns the highest revision at which
+    /// the store may be compacted.
+    pub visit: &'a mut dyn FnMut(&mut Repetition<'_, FjallKv>) -> Result<Revision, Failure>,
+}
+
+/// A store at its goal.
+pub struct Reached<'f> {
+    pub store: Repetition<'f, FjallKv>,
+    /// The first time at which the cluster is known to have had the goal's revision.
+    pub millis: u64,
+}
+
+/// Repeats the pieces after a snapshot, up to a goal that the line has.
+pub fn repeat<'f>(
+    archive: &Archive,
+    line: &Line,
+    snapshot: &File,
+    founding: &'f mut Founding<FjallKv>,
+    course: Course<'_>,
+) -> Result<Reached<'f>, Failure> {
+    let mut store = Repetition::begin(founding).map_err(|error| Failure::internal(error.to_string()))?;
+    let (revision, _) = store.position();
+    if revision != snapshot.to.revision {
+        return Err(damaged_snapshot(snapshot, &format!("it has revision {revision}")));
+    }
+    if line.lacks_of(snapshot).is_some() {
+        store.expect_lacking_keys();
+    }
+    let until = course.goal.revision;
+    if !course.needs_history {
+        store.expect_compaction(until);
+    }
+    let compacted_max = (course.visit)(&mut store)?;
+    let reached_at = (revision == until).then_some(snapshot.millis);
+    let mut cursor = Cursor { store, course, compacted_max, is_late: false, reached_at };
+    cursor.run(archive, line.clone(), snapshot)?;
+    Ok(Reached { store: cursor.store, millis: cursor.reached_at.unwrap_or(snapshot.millis) })
+}
+
+/// A store on its way to a goal.
+struct Cursor<'f, 'a> {
+    store: Repetition<'f, FjallKv>,
+    course: Course<'a>,
+    compacted_max: Revision,
+    /// Whether a frame was from after the goal's time. Later ones build on its leases and users.
+    is_late: bool,
+    reached_at: Option<u64>,
+}
+
+impl Cursor<'_, '_> {
+    fn run(&mut self, archive: &Archive, mut line: Line, snapshot: &File) -> Result<(), Failure> {
+        let until = self.course.goal.revision;
+        let end = line.chain(snapshot.to, 0).end;
+        let mut progress = ProgressLine::new();
+        let mut at = snapshot.to;
+        let mut listings = 0;
+        loop {
+            let chain = line.chain(at, 0);
+            for (piece, frames) in chain.pieces.iter().zip(archive.read(&chain.pieces)) {
+                if piece.from.revision > until {
+                    break;
+                }
+                let revision = self.store.position().0;
+                let damaged = |problem: String| {
+                    let problem = Unread::Damaged(problem).describe(piece);
+                    Failure::refused(format!("{problem}. Revision {revision} can be restored"))
+                };
+                match frames {
+                    Ok(frames) => frames.iter().try_for_each(|frame| self.add(frame, &damaged))?,
+                    Err(Unread::Damaged(problem)) if revision == until && !self.course.is_strict => {
+                        let lost =
+                            "The keys are whole, but the last changes of users and leases may be missing";
+                        note!("Warning: {} cannot be used: {problem}. {lost}.", piece.path);
+                        return Ok(());
+                    }
+                    Err(Unread::Damaged(problem)) => return Err(damaged(problem)),
+                    Err(Unread::Failed(failure)) => return Err(failure),
+                    Err(Unread::Missing) => break,
+                }
+                at = at.join(piece.to);
+                listings = 0;
+                if progress.is_due() {
+                    progress.show(&format!("Repeating changes: revision {} of {until}", at.revision));
+                }
+            }
+            if at.revision > until || at.covers(end) {
+                progress.clear();
+                return Ok(());
+            }
+            listings += 1;
+            if listings > LISTINGS_MAX {
+                let gap = chain.gap().unwrap_or_else(|| "its last pieces have vanished".to_owned());
+                return Err(Failure::refused(format!("{gap}. Revision {} can be restored", at.revision)));
+            }
+            line = archive.lines()?.into_iter().find(|it| it.id == line.id).unwrap_or_default();
+        }
+    }
+
+    fn add(&mut self, frame: &Frame, damaged: &dyn Fn(String) -> Failure) -> Result<(), Failure> {
+        let Goal { revision: until, time } = self.course.goal;
+        if frame.after > until {
+            return Ok(());
+        }
+        // A frame of an earlier revision is early, whatever its member's clock says.
+        if frame.revision >= until {
+            self.is_late |= time.is_some_and(|time| frame.millis > time.millis);
+            // The frames of a writer that catches up are much later than their changes.
+            let mark = frame.marks.iter().find(|mark| mark.revision >= until);
+            self.reached_at.get_or_insert(mark.map_or(frame.millis, |mark| mark.millis));
+        }
+        let mut add = || {
+            self.store.add_changes(frame, until)?;
+            if !self.is_late && frame.revision <= until {
+                self.store.add_state(frame)?;
+                self.store.compact(frame.compacted.min(self.compacted_max))?;
+            }
+            Ok(())
+        };
+        add().map_err(|error| match error {
+            StoreError::Snapshot(problem) => damaged(problem),
+            error => Failure::internal(error.to_string()),
+        })?;
+        self.compacted_max = (self.course.visit)(&mut self.store)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,201 @@
+//! Decides whether a writer continues a line or begins one, and tells the cluster and the target.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use synod_cli_support::Failure;
+use synod_database::backup::{BACKUPS_MAX, Record, RecordChange};
+use tokio::time::Instant;
+
+use super::clock::LeaderClock;
+use super::{Base, Job, Writer, timed};
+use crate::catalogue::{File, Line, Position, SKEW_MILLIS_MAX, Settings};
+use crate::cluster;
+use crate::output::period_words;
+
+/// What the target and the cluster know of each other.
+struct Origin<'a> {
+    /// The line that this cluster has written, or that of the cluster from which it was restored.
+    known: Option<&'a Line>,
+    /// The record of that line, if the cluster's history still leads on from its files.
+    own: Option<&'a Record>,
+}
+
+impl<'a> Origin<'a> {
+    /// `index` is the cluster's position in its log.
+    fn find(lines: &'a [Line], records: &'a [Record], index: u64) -> Origin<'a> {
+        let record_of = |line: &Line| records.iter().find(|record| record.line == line.id);
+        let known = lines.iter().rfind(|line| record_of(line).is_some());
+        let own = known.and_then(|line| {
+            let record = record_of(line).filter(|record| !record.is_inherited())?;
+            let is_witnessed = |file: &File| file.to.revision <= record.fetched && file.to.index <= index;
+            line.snapshots.iter().chain(&line.pieces).all(is_witnessed).then_some(record)
+        });
+        Origin { known, own }
+    }
+}
+
+impl<'a> Writer<'a> {
+    /// Continues the cluster's line, or begins one. Also returns the end of its pieces.
+    pub(super) async fn begin(
+        job: Job<'a>,
+        is_first: bool,
+    ) -> Result<(Writer<'a>, Option<Position>), Failure> {
+        let Job { arguments, client, target, .. } = job;
+        // A writer that still runs reports before it stores, so the records must be read last.
+        let lines = target.settled_lines().await?;
+        let records = Vec::from_iter(cluster::records(client, None).await?.into_iter().map(|(it, _)| it));
+        let index = cluster::frame(client, &cluster::PRESENT).await?.index;
+        let origin = Origin::find(&lines, &records, index);
+        let replaced = records.iter().find(|it| it.target == target.place && !it.is_inherited());
+        // The record of a new line replaces that of the old one before the line has a file.
+        let is_begun = replaced.is_some_and(|it| !it.has_snapshot);
+        let is_unused = lines.iter().all(Line::is_empty);
+        if !(origin.known.is_some() || is_begun || is_unused || arguments.new_line && is_first) {
+            return Err(Failure::usage(format!(
+                "{} has a backup that this cluster does not know. If the members have lost their data, restore \
+                 them with `synod snapshot restore`. If the backup is another cluster's, or was ended with \
+                 `synod backup forget`, choose another target, or add --new-line",
+                target.name
+            )));
+        }
+        let keep = arguments.keep(origin.known)?;
+        let keys = arguments.keys(origin.known)?;
+
+        let number = lines.last().map_or(1, |last| last.number + 1);
+        let fresh = Line { number, id: synod_transport::random(), ..Line::default() };
+        let line = origin.known.filter(|_| origin.own.is_some()).unwrap_or(&fresh);
+        let position = line.pieces.iter().map(|it| it.to).max();
+        let base = line.base(keys).filter(|_| position.is_some());
+        let (clock, now) = read_clock(job).await?;
+        let record = Record {
+            line: line.id,
+            writer: synod_transport::random().max(1),
+            target: target.place.clone(),
+            has_snapshot: base.is_some(),
+            ..origin.own.cloned().unwrap_or(Record { saved_millis: now, ..Record::default() })
+        };
+        register(job, &record).await?;
+        let settings = settle(job, line, keep, keys).await?;
+        if origin.own.is_none() {
+            claim_number(job, line).await?;
+            // Under another host's name, the record of the former line would stay and age.
+            if let Some(former) = origin.known {
+                cluster::records(client, Some(RecordChange::Forget(former.id))).await?;
+            }
+        }
+        target.remove_remains(line);
+        let kept = period_words(keep);
+        match origin {
+            Origin { own: Some(_), .. } => {
+                tracing::info!(
+                    revision = position.map(|it| it.revision),
+                    "continuing the backup, which keeps {kept}"
+                );
+            }
+            Origin { known: Some(_), .. } => tracing::warn!(
+                "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
+                 earlier ones stay until you remove them with `synod backup remove`"
+            ),
+            _ if replaced.is_some_and(|it| it.has_snapshot) => {
+                tracing::warn!(
+                    "the backup has vanished from {}, so a new one begins. Is its disk mounted?",
+                    target.name
+                );
+            }
+            _ => tracing::info!("beginning a backup in {}, which keeps {kept}", target.name),
+        }
+        let later = line.pieces.iter().filter(|it| base.is_none_or(|base| !base.to.covers(it.to)));
+        let writer = Writer {
+            job,
+            line: Line { number: line.number, id: line.id, ..Line::default() },
+            settings,
+            clock: RefCell::new(clock),
+            record: RefCell::new(record),
+            unbroken_since: Cell::new(base.map(|it| it.to).or(position)),
+            base: Cell::new(base.map(|file| Base::found(file, now, arguments.snapshot_every))),
+            later_bytes: Cell::new(later.map(|it| it.bytes).sum()),
+            failed_snapshots: Cell::new(0),
+            failed_checks: Cell::new(0),
+        };
+        Ok((writer, position))
+    }
+}
+
+impl Base {
+    fn found(file: &File, now: u64, snapshot_every: Duration) -> Base {
+        let age = Duration::from_millis(now.saturating_sub(file.millis));
+        // A snapshot from the future may be of any age.
+        let is_misdated = file.millis > now.saturating_add(SKEW_MILLIS_MAX);
+        let left = if is_misdated { Duration::ZERO } else { snapshot_every.saturating_sub(age) };
+        Base { at: file.to, millis: file.millis, bytes: file.bytes, due_at: Instant::now() + left }
+    }
+}
+
+/// The leader's clock, and its time.
+async fn read_clock(job: Job<'_>) -> Result<(LeaderClock, u64), Failure> {
+    let (times, reading) = timed(cluster::times(job.client), |times| times.member_millis).await?;
+    let mut clock = LeaderClock::default();
+    clock.observe(times.last_mark, reading);
+    let now = clock.time(reading);
+    Ok((clock, now))
+}
+
+async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
+    let records = cluster::records(job.client, Some(RecordChange::Begin(record.clone()))).await?;
+    if records.iter().any(|(it, _)| it.line == record.line) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the cluster has {BACKUPS_MAX} backups already: end one with `synod backup forget`"
+    )))
+}
+
+/// The settings of the line from now on.
+async fn settle(job: Job<'_>, line: &Line, keep: Duration, keys: u64) -> Result<Settings, Failure> {
+    let former = line.settings().unwrap_or_default();
+    let mut settings = Settings { keep_millis: keep.as_millis() as u64, keys, ..former };
+    let has_other_keys = !line.is_empty() && !line.is_sealed_with(keys);
+    if has_other_keys {
+        // The new record has raised the index above that of every file with the former keys.
+        settings.keys_since = cluster::frame(job.client, &cluster::PRESENT).await?.index;
+    }
+    if settings != former {
+        settings.serial += 1;
+    }
+    // Other settings can wait for the check of the target, since a full one must be pruned first.
+    if has_other_keys || line.is_empty() {
+        job.target.put(&line.settings_path(settings), Vec::new()).await?;
+    }
+    if has_other_keys {
+        tracing::info!("the last snapshot may have other keys than --encrypt-to, so a new one follows");
+    }
+    Ok(settings)
+}
+
+/// Of two clusters that begin at once, at least the later one sees the other's settings.
+async fn claim_number(job: Job<'_>, line: &Line) -> Result<(), Failure> {
+    let lines = job.target.lines().await?;
+    if lines.iter().all(|other| other.number != line.number || other.id == line.id) {
+        return Ok(());
+    }
+    cluster::records(job.client, Some(RecordChange::Forget(line.id))).await?;
+    let name = &job.target.name;
+    Err(Failure::usage(format!("another cluster has just begun a backup in {name}: choose another target")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_from_the_future_does_not_delay_the_next_one() {
+        let seconds_left = |millis| {
+            let at = Position::default();
+            let file = File { path: String::new(), bytes: 0, from: at, to: at, millis };
+            (Base::found(&file, 1_000_000, Duration::from_secs(3_600)).due_at - Instant::now()).as_secs()
+        };
+        assert_eq!(seconds_left(400_000), 3_000);
+        assert_eq!(seconds_left(9_000_000), 0);
+    }
+}

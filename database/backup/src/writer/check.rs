@@ -1,0 +1,123 @@
+//! Checks that the target holds what the writer has sent, and that no other cluster needs it.
+//!
+//! It reads only names and sizes. `synod backup verify` reads the files, and leaves a note if it
+//! finds a problem.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_cli_support::Failure;
+use synod_storage::mvcc::Revision;
+use tokio::time::{Instant, sleep};
+
+use super::metrics::Metrics;
+use super::{Base, End, Trouble, Writer};
+use crate::catalogue::Line;
+
+/// The writes of changes between two checks.
+const CHECK_FACTOR: u32 = 30;
+const CHECK_EVERY_MAX: Duration = Duration::from_secs(30);
+
+/// The tips of the earlier lines, by their ids.
+type Tips = BTreeMap<u64, Option<Tip>>;
+
+/// The end of a line's pieces. Those of an idle cluster differ only in their time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Tip {
+    index: u64,
+    millis: u64,
+}
+
+impl Writer<'_> {
+    /// Runs until this writer has to leave the target.
+    pub(super) async fn check_regularly(&self) -> End {
+        let mut trouble = Trouble::default();
+        let mut metrics = Metrics::default();
+        let mut first_tips = None;
+        let mut has_warned = false;
+        loop {
+            let checked = self.check().await;
+            self.failed_checks.update(|count| if checked.is_ok() { 0 } else { count + 1 });
+            if let Ok(lines) = &checked {
+                metrics.observe(lines.iter().find(|line| line.id == self.line.id));
+                let first = first_tips.get_or_insert_with(|| self.earlier_tips(lines));
+                if let Some(number) = growing(lines, first) {
+                    let problem =
+                        format!("another cluster still writes line {number} in {}", self.job.target.name);
+                    if !self.job.arguments.new_line {
+                        return End::Failed(Failure::usage(format!(
+                            "{problem}, so this writer stops. Give a copy of a cluster a target of its own, or \
+                             add --new-line to share this one"
+                        )));
+                    }
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!("{problem}, so a restore will need --line");
+                    }
+                }
+            }
+            metrics.is_restorable = self.is_sound();
+            metrics.failures = self.job.failures.get();
+            let published =
+                self.job.arguments.metrics_file.as_ref().map_or(Ok(()), |path| metrics.write(path));
+            trouble.report(self.job, checked.and(published)).await;
+            sleep((self.job.arguments.every * CHECK_FACTOR).min(CHECK_EVERY_MAX)).await;
+        }
+    }
+
+    /// Asks for a new snapshot if a restore of the last moment would fail. Returns the listing.
+    async fn check(&self) -> Result<Vec<Line>, Failure> {
+        let target = self.job.target;
+        let base = self.base.get().filter(|_| self.has_snapshot());
+        let saved = self.record.borrow().saved;
+        let defect_in = |lines: &[Line]| defect(lines.iter().find(|it| it.id == self.line.id), base?, saved);
+        let mut lines = target.lines().await?;
+        if defect_in(&lines).is_some() {
+            lines = target.settled_lines().await?;
+        }
+        let own = lines.iter().find(|line| line.id == self.line.id);
+        if let Some(base) = base.filter(|base| self.base.get() == Some(*base)) {
+            if let Some(defect) = defect_in(&lines) {
+                tracing::warn!("the backup cannot be restored, so a new snapshot follows: {defect}");
+                self.base.set(None);
+            } else if own.is_some_and(|line| line.wants_successor(base.at, base.millis)) {
+                self.base.set(Some(Base { due_at: Instant::now(), ..base }));
+            }
+        }
+        if own.and_then(Line::settings) != Some(self.settings) {
+            target.put(&self.line.settings_path(self.settings), Vec::new()).await?;
+        }
+        Ok(lines)
+    }
+
+    fn earlier_tips(&self, lines: &[Line]) -> Tips {
+        let earlier = lines.iter().filter(|line| line.number < self.line.number);
+        earlier.map(|line| (line.id, tip_of(line))).collect()
+    }
+}
+
+/// The number of a line that has got a new piece. That needs no comparison of two clocks.
+fn growing(lines: &[Line], first: &Tips) -> Option<u64> {
+    let has_grown = |line: &&Line| first.get(&line.id).is_some_and(|tip| tip_of(line) > *tip);
+    lines.iter().find(has_grown).map(|line| line.number)
+}
+
+fn tip_of(line: &Line) -> Option<Tip> {
+    line.pieces.iter().map(|piece| Tip { index: piece.to.index, millis: piece.millis }).max()
+}
+
+/// Why the line does not lead from the writer's snapshot to the revision that it has saved.
+fn defect(line: Option<&Line>, base: Base, saved: Revision) -> Option<String> {
+    let Some(line) = line else { return Some("all its files are missing".to_owned()) };
+    let Some(snapshot) = line.snapshots.iter().find(|it| it.to == base.at && it.millis == base.millis) else {
+        return Some("its newest snapshot is missing".to_owned());
+    };
+    if snapshot.bytes != base.bytes {
+        return Some(format!("{} has {} bytes instead of {}", snapshot.path, snapshot.bytes, base.bytes));
+    }
+    if line.is_damaged(snapshot) {
+        return Some(format!("`synod backup verify` has found damage in or after {}", snapshot.path));
+    }
+    let chain = line.chain(snapshot.to, 0);
+    let is_short = chain.end.revision < saved;
+    is_short.then(|| chain.gap().unwrap_or_else(|| "its newest pieces are missing".to_owned()))
+}
