@@ -237,12 +237,17 @@ impl Line {
         self.settings().unwrap_or_default().keys == keys && self.is_encrypted() == (keys != 0)
     }
 
+    /// Whether the keys have changed since a snapshot.
+    pub fn has_earlier_keys(&self, snapshot: &File) -> bool {
+        snapshot.to.index < self.settings().unwrap_or_default().keys_since
+    }
+
     /// The newest snapshot, if these keys alone restore it and all later changes.
     pub fn base(&self, keys: u64) -> Option<&File> {
         let newest = self.snapshots.last()?;
         let has_keys = self.is_sealed_with(keys)
             && newest.is_encrypted() == (keys != 0)
-            && newest.to.index >= self.settings().unwrap_or_default().keys_since;
+            && !self.has_earlier_keys(newest);
         let is_sound = !self.is_damaged(newest) && self.chain(newest.to, 0).beyond.is_none();
         (has_keys && is_sound).then_some(newest)
     }
@@ -320,9 +325,10 @@ impl Line {
         ranges
     }
 
-    /// The time of its newest file.
+    /// The time of its newest file. An earlier one may have a later time, from a wrong clock.
     pub fn millis(&self) -> u64 {
-        self.snapshots.iter().chain(&self.pieces).map(|file| file.millis).max().unwrap_or(0)
+        let files = self.snapshots.iter().chain(&self.pieces);
+        files.max_by_key(|file| (file.to, file.millis)).map_or(0, |file| file.millis)
     }
 
     /// The time of the last moment that can be restored; 0 without a snapshot.
@@ -484,6 +490,7 @@ mod tests {
         line.snapshots[0].millis = 3_600_000;
         line.pieces[0].millis = 3_600_000;
         assert_eq!(line.ranges()[0].1.millis, 9_000);
+        assert_eq!(line.millis(), 9_000);
         assert_eq!(line.expired(5_000, 9_000).len(), 3);
     }
 }

@@ -117,9 +117,7 @@ fn ask_for_snapshot(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     if is_json {
         print(&format!("{}\n", json!({ "lines": numbers })))?;
     } else {
-        print(
-            "A running writer begins a snapshot within a minute. `synod backup list` shows it when it is stored.\n",
-        )?;
+        print("A running writer begins a snapshot within a minute. `synod backup list` will show it.\n")?;
     }
     Ok(Exit::Fine)
 }

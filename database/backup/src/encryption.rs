@@ -11,6 +11,7 @@ use synod_cli_support::{Failure, input};
 use xxhash_rust::xxh3::xxh3_64;
 
 const IDENTITY_BYTES_MAX: u64 = 1 << 20;
+pub const NO_KEY: &str = "it is encrypted: give --identity with a file that has its private key";
 
 pub type Recipient = Box<dyn age::Recipient>;
 
@@ -114,10 +115,7 @@ impl Identities {
     pub fn open<R: Read>(&self, file: R) -> io::Result<impl Read + use<R>> {
         let keys = self.0.iter().map(|key| &**key as &dyn age::Identity);
         age::Decryptor::new(file).and_then(|file| file.decrypt(keys)).map_err(|error| match error {
-            age::DecryptError::NoMatchingKeys => io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                "it is encrypted: give --identity with a file that has its private key",
-            ),
+            age::DecryptError::NoMatchingKeys => io::Error::new(io::ErrorKind::PermissionDenied, NO_KEY),
             age::DecryptError::Io(error) => error,
             error => io::Error::new(io::ErrorKind::InvalidData, error.to_string()),
         })

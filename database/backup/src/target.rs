@@ -162,7 +162,7 @@ impl Target {
         self.store().put_multipart(&path.into()).await.map_err(|error| self.failure(error))
     }
 
-    /// Below the mount point of a missing disk, a backup would go on unnoticed on the system's disk.
+    /// Below the mount point of a missing disk, a backup would silently fill the system's disk.
     /// A disk that was mounted again may have another number, but it has the line's folder.
     fn check_mount(&self, file: &str) -> Result<(), Failure> {
         let Medium::Directory { path, device, .. } = &*self.medium else { return Ok(()) };
@@ -224,8 +224,8 @@ async fn list_directory(store: &LocalFileSystem) -> object_store::Result<Vec<(St
 mod tests {
     use super::*;
 
-    // Guarantee (recovery): A writer does not make its folders again below the mount point of a disk
-    // that has gone.
+    // Guarantee (recovery): A writer does not make its folders again below the mount point of a
+    // disk that has gone.
     #[tokio::test]
     async fn nothing_is_written_to_another_file_system() {
         let directory = tempfile::tempdir().unwrap();

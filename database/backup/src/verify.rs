@@ -18,6 +18,7 @@ use synod_storage::mvcc::Revision;
 
 use crate::archive::{Archive, Unfetched, damaged_snapshot};
 use crate::catalogue::{File, Hash, Line, Note};
+use crate::encryption::NO_KEY;
 use crate::output::{period_words, print, time_and_age};
 use crate::restore::goal::Goal;
 use crate::restore::replay::{Course, repeat};
@@ -70,8 +71,11 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
             match verify(&archive, line, (snapshot, next), &arguments.directory, &mut finding) {
                 Err(failure) if failure.exit == Exit::Bad => {
                     // A piece whose key was not given may be sound.
-                    finding.is_damaged |=
-                        failure.message.as_ref().is_none_or(|it| !it.contains("--identity"));
+                    finding.is_damaged |= !lacks_key(&failure);
+                    finding.problems.extend(failure.message);
+                }
+                // The loss of an earlier key must not keep the later files from being verified.
+                Err(failure) if lacks_key(&failure) && line.has_earlier_keys(snapshot) => {
                     finding.problems.extend(failure.message);
                 }
                 result => result?,
@@ -174,6 +178,10 @@ fn verify(
         Course { goal: Goal::of_revision(until), is_strict: true, needs_history: true, visit },
     )
     .map(drop)
+}
+
+fn lacks_key(failure: &Failure) -> bool {
+    failure.message.as_ref().is_some_and(|message| message.contains(NO_KEY))
 }
 
 fn unpack(archive: &Archive, snapshot: &File, scratch: &Path) -> Result<Founding<FjallKv>, Failure> {

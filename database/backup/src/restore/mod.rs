@@ -10,7 +10,7 @@ use std::hash::Hasher as _;
 use std::path::Path;
 
 use synod_cli_support::progress::show_time;
-use synod_cli_support::{Failure, note};
+use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::{Moment, exact_time, format_time};
 use synod_database::{Founding, Repetition};
 use synod_datadir::etcd_files::snapshot_status;
@@ -125,7 +125,9 @@ impl Restore {
                 let mut first = unusable.swap_remove(0);
                 let advice =
                     "No earlier snapshot leads to this moment; `synod backup verify` shows what is sound";
-                first.message = first.message.map(|problem| format!("{problem}. {advice}"));
+                if first.exit == Exit::Bad {
+                    first.message = first.message.map(|problem| format!("{problem}. {advice}"));
+                }
                 return Err(first);
             }
         }

@@ -160,8 +160,8 @@ mod tests {
         (1_800_000_000 + second).unsigned_abs() * 1_000
     }
 
-    /// The revisions of some seconds, in a backup where second `n` has made revision `n`. Its member's
-    /// clock is off by `error` seconds.
+    /// The revisions of some seconds, in a backup where second `n` has made revision `n`. Its
+    /// member's clock is off by `error` seconds.
     fn revisions(has_marks: bool, error: impl Fn(i64) -> i64, seconds: &[i64]) -> Vec<Option<Revision>> {
         let directory = tempfile::tempdir().unwrap();
         let line = Line { number: 1, id: 7, ..Line::default() };

@@ -30,7 +30,7 @@ const PROFILE_VARIABLES: [&str; 2] = ["AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FIL
 
 pub struct Bucket {
     plain: AmazonS3,
-    /// The same with a checksum for each upload. Object Lock needs that, and some servers refuse it.
+    /// The same with checksums of uploads. Object Lock needs them, and some servers refuse them.
     checked: AmazonS3,
     prefix: Path,
     /// The host and the port of a server other than Amazon's.

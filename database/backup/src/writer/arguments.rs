@@ -71,8 +71,8 @@ impl Arguments {
         match stored.filter(|stored| period < *stored).map(period_words) {
             Some(longer) if may_mean_months => {
                 return Err(Failure::usage(format!(
-                    "--keep {minutes}m means minutes, and the backup keeps {longer} so far: write {minutes}min, \
-                     or {}d for months",
+                    "--keep {minutes}m means minutes, and the backup keeps {longer} so far: write \
+                     {minutes}min, or {}d for months",
                     minutes * 31
                 )));
             }

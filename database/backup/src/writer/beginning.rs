@@ -53,9 +53,9 @@ impl<'a> Writer<'a> {
         let is_unused = lines.iter().all(Line::is_empty);
         if !(origin.known.is_some() || is_begun || is_unused || arguments.new_line && is_first) {
             return Err(Failure::usage(format!(
-                "{} has a backup that this cluster does not know. If the members have lost their data, restore \
-                 them with `synod snapshot restore`. If the backup is another cluster's, or was ended with \
-                 `synod backup forget`, choose another target, or add --new-line",
+                "{} has a backup that this cluster does not know. If the members have lost their data, \
+                 restore them with `synod snapshot restore`. If the backup is another cluster's, or was \
+                 ended with `synod backup forget`, choose another target, or add --new-line",
                 target.name
             )));
         }

@@ -3,7 +3,6 @@
 //! It reads only names and sizes. `synod backup verify` reads the files, and leaves a note if it
 //! finds a problem.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_cli_support::Failure;
@@ -11,6 +10,7 @@ use synod_storage::mvcc::Revision;
 use tokio::time::{Instant, sleep};
 
 use super::metrics::Metrics;
+use super::neighbours::Neighbours;
 use super::{Base, End, Trouble, Writer};
 use crate::catalogue::Line;
 
@@ -18,40 +18,22 @@ use crate::catalogue::Line;
 const CHECK_FACTOR: u32 = 30;
 const CHECK_EVERY_MAX: Duration = Duration::from_secs(30);
 
-/// The tips of the earlier lines, by their ids.
-type Tips = BTreeMap<u64, Option<Tip>>;
-
-/// The end of a line's pieces. Those of an idle cluster differ only in their time.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Tip {
-    index: u64,
-    millis: u64,
-}
-
 impl Writer<'_> {
     /// Runs until this writer has to leave the target.
     pub(super) async fn check_regularly(&self) -> End {
         let mut trouble = Trouble::default();
         let mut metrics = Metrics::default();
-        let mut first_tips = None;
-        let mut has_warned = false;
+        let mut neighbours = Neighbours::default();
         loop {
             let checked = self.check().await;
             self.failed_checks.update(|count| if checked.is_ok() { 0 } else { count + 1 });
             if let Ok(lines) = &checked {
                 metrics.observe(lines.iter().find(|line| line.id == self.line.id));
-                let first = first_tips.get_or_insert_with(|| self.earlier_tips(lines));
-                if let Some(number) = growing(lines, first) {
-                    let problem =
-                        format!("another cluster still writes line {number} in {}", self.job.target.name);
-                    if !self.job.arguments.new_line {
-                        return End::Failed(Failure::usage(format!(
-                            "{problem}, so this writer stops. Give a copy of a cluster a target of its own, or \
-                             add --new-line to share this one"
-                        )));
-                    }
-                    if !std::mem::replace(&mut has_warned, true) {
-                        tracing::warn!("{problem}, so a restore will need --line");
+                for other in lines.iter().filter(|line| line.id != self.line.id) {
+                    if neighbours.has_begun_to_grow(other)
+                        && let Err(failure) = self.share_with(other)
+                    {
+                        return End::Failed(failure);
                     }
                 }
             }
@@ -89,20 +71,19 @@ impl Writer<'_> {
         Ok(lines)
     }
 
-    fn earlier_tips(&self, lines: &[Line]) -> Tips {
-        let earlier = lines.iter().filter(|line| line.number < self.line.number);
-        earlier.map(|line| (line.id, tip_of(line))).collect()
+    /// Of two clusters that write to one target, the later one leaves. It is probably a copy.
+    fn share_with(&self, other: &Line) -> Result<(), Failure> {
+        let problem =
+            format!("another cluster still writes line {} in {}", other.number, self.job.target.name);
+        if other.number < self.line.number && !self.job.arguments.new_line {
+            return Err(Failure::usage(format!(
+                "{problem}, so this writer stops. Give a copy of a cluster a target of its own, or add \
+                 --new-line to share this one"
+            )));
+        }
+        tracing::warn!("{problem}, so a restore will need --line");
+        Ok(())
     }
-}
-
-/// The number of a line that has got a new piece. That needs no comparison of two clocks.
-fn growing(lines: &[Line], first: &Tips) -> Option<u64> {
-    let has_grown = |line: &&Line| first.get(&line.id).is_some_and(|tip| tip_of(line) > *tip);
-    lines.iter().find(has_grown).map(|line| line.number)
-}
-
-fn tip_of(line: &Line) -> Option<Tip> {
-    line.pieces.iter().map(|piece| Tip { index: piece.to.index, millis: piece.millis }).max()
 }
 
 /// Why the line does not lead from the writer's snapshot to the revision that it has saved.

@@ -1,8 +1,8 @@
 //! `synod backup run`: writes a continuous backup until the process is told to stop.
 //!
-//! [`follower`] stores the changes, [`upkeep`] the snapshots and hashes, and [`check`] looks at what
-//! the target holds. All repeat what has failed. The writer keeps no state of its own: the target's
-//! files and the cluster's record say where to go on ([`beginning`]).
+//! [`follower`] stores the changes, [`upkeep`] the snapshots and hashes, and [`check`] looks at
+//! what the target holds. All repeat what has failed. The writer keeps no state of its own: the
+//! target's files and the cluster's record say where to go on ([`beginning`]).
 
 mod arguments;
 mod beginning;
@@ -10,6 +10,7 @@ mod check;
 mod clock;
 mod follower;
 mod metrics;
+mod neighbours;
 mod upkeep;
 
 use std::cell::{Cell, RefCell};

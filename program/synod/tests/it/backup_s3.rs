@@ -11,8 +11,8 @@ fn start_writer(machine: &Machine, s3: &FakeS3, flags: &str) -> Member {
     writer
 }
 
-// Guarantee (recovery): A backup works in a bucket with Object Lock, without bulk deletion, and with
-// objects of others.
+// Guarantee (recovery): A backup works in a bucket with Object Lock, without bulk deletion, and
+// with objects of others.
 #[test]
 fn a_strict_bucket_takes_a_backup() {
     let machine = Machine::new();

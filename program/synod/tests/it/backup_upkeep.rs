@@ -31,6 +31,8 @@ fn a_drill_does_not_take_over_the_backup() {
     let writer = start_backup(&machine, "b");
     machine.ok("synod put k old && synod backup snapshot b");
     wait_for_snapshots(&machine, 2);
+    // The line rests until the copy's writer has pruned, which would otherwise stop too early.
+    writer.stop();
     let originals = files(&machine, "snapshot");
 
     let (drill, _copy) = restored(&machine, "b", "");
@@ -38,6 +40,7 @@ fn a_drill_does_not_take_over_the_backup() {
     let mut other = start_backup(&drill, &format!("{target} --keep 100ms --snapshot-every 100ms"));
     other.wait_for_words("that no restore since");
     assert!(originals.iter().all(|file| machine.path(file).exists()));
+    let writer = start_backup(&machine, "b");
     wait_until(|| {
         machine.ok("synod put k new");
         other.has_ended()
@@ -159,6 +162,8 @@ fn a_new_key_gets_a_new_snapshot() {
     writer.stop();
     let (other, _member) = restored(&machine, "b", "--identity key");
     assert_eq!(other.ok("synod get k"), "k\n2\n");
+    let (code, text, _) = machine.run("synod backup verify b --identity key");
+    assert!(code == 1 && text.contains("it is encrypted") && text.contains("restored revisions"), "{text}");
 
     machine.ok("synod put k 3");
     start_backup(&machine, "b --no-encryption").stop();

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use synod_database::auth::AuthVersion;
 use synod_database::backup::{BACKUPS_MAX, Record};
+use synod_database::times::Mark;
 use synod_storage::mvcc::Revision;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -25,6 +26,9 @@ struct Seen {
     saved_millis: u64,
     /// When that time was first seen. The backup cannot be newer than that.
     reported_at: u64,
+    /// A revision that the backup of a busy cluster has yet to reach. It gives an age that needs no
+    /// other clock, so a member whose own is ahead does not take the backup for stuck.
+    awaited: Option<Mark>,
 }
 
 pub struct Backups {
@@ -62,6 +66,12 @@ impl Backups {
                 seen.saved_millis = record.saved_millis;
                 seen.reported_at = now;
             }
+            let (revision, users) = store;
+            let is_reached = |mark: &mut Mark| record.is_complete((mark.revision, users));
+            if let Some(reached) = seen.awaited.take_if(is_reached) {
+                seen.complete_at = seen.complete_at.max(reached.millis);
+            }
+            seen.awaited.get_or_insert(Mark { millis: now, revision });
             seen.complete_at = if record.is_complete(store) { now } else { seen.complete_at };
             seen.useless_since = (!record.has_snapshot).then(|| seen.useless_since.unwrap_or(now));
             let useless = seen.useless_since.map_or(0, |since| now.saturating_sub(since));
@@ -119,6 +129,24 @@ mod tests {
         let age = |now| backups.review(vec![record.clone()], (8, AuthVersion::default()), now)[0].1.as_secs();
         assert_eq!(age(1_000), 0);
         assert_eq!(age(91_000), 90);
+    }
+
+    #[test]
+    fn a_clock_that_is_ahead_does_not_make_a_busy_backup_old() {
+        let backups = Backups::default();
+        let age = |second: u64| {
+            let saved = second as i64;
+            let record = Record {
+                writer: 1,
+                saved,
+                saved_millis: second * 1_000,
+                has_snapshot: true,
+                ..Record::default()
+            };
+            let store = (saved + 1, AuthVersion::default());
+            backups.review(vec![record], store, (3_600 + second) * 1_000)[0].1.as_secs()
+        };
+        assert_eq!(Vec::from_iter((1..6).map(age))[2..], [2, 2, 2]);
     }
 
     // Guarantee (recovery): A cluster that was restored from one with a backup counts as having an

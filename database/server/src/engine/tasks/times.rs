@@ -70,7 +70,8 @@ fn log(Record { line, target, saved, .. }: &Record, age: Duration, warned: &mut 
         tracing::warn!(
             backup = ?target,
             revision = saved,
-            "the backup is {} s old. Start `synod backup run` or look at its log, or end it with `synod backup forget`",
+            "the backup is {} s old. Start `synod backup run` or look at its log, or end it with \
+             `synod backup forget`",
             age.as_secs()
         );
     }

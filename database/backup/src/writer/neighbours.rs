@@ -1,0 +1,29 @@
+//! Notices other lines of a target that grow. It compares each only with itself, because the clock
+//! of its cluster may differ from this one's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::catalogue::Line;
+
+#[derive(Default)]
+pub struct Neighbours {
+    /// The tip of each line when it was first listed, by its id.
+    first_tips: BTreeMap<u64, Option<Tip>>,
+    growing: BTreeSet<u64>,
+}
+
+/// The end of a line's pieces. Those of an idle cluster differ only in their time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Tip {
+    index: u64,
+    millis: u64,
+}
+
+impl Neighbours {
+    /// It is true only once for each line.
+    pub fn has_begun_to_grow(&mut self, line: &Line) -> bool {
+        let tip = line.pieces.iter().map(|piece| Tip { index: piece.to.index, millis: piece.millis }).max();
+        let first = *self.first_tips.entry(line.id).or_insert(tip);
+        tip > first && self.growing.insert(line.id)
+    }
+}
