@@ -124,8 +124,7 @@ impl Change {
             Change::Shards(..) | Change::Decided(..) | Change::Compared { .. } => Level::SHARDS,
             Change::FurtherLearner { .. } => Level::LEARNERS,
             Change::TicketLogin(_) => Level::TICKETS,
-            Change::Move(change) if change.standby.is_some() => Level::FENCES,
-            Change::Move(_) => Level::MOVE,
+            Change::Move(change) => change.level(),
             Change::Time(_) | Change::Backup(_) => Level::TIMES,
         }
     }

@@ -25,7 +25,7 @@
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
 //!    program refuses the store at its start. The exceptions are entries that leave nothing in
 //!    the store that an older program must read: a further learner, a login with a ticket, and
-//!    those of [`Level::TIMES`] and [`Level::INTENTS`].
+//!    those of [`Level::TIMES`], and of [`Level::INTENTS`] and later ones.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -80,6 +80,8 @@ impl Level {
     pub const INTENTS: Level = Level(16);
     /// The messages with which a damaged member fetches a sound store. No store has this level.
     pub(crate) const REPLACEMENTS: Level = Level(17);
+    /// The witnesses of standbys, and further steps of a move. They came with the replacements.
+    pub(crate) const WITNESSES: Level = Level::REPLACEMENTS;
     /// The highest that this program reads.
     pub const NEWEST: Level = Level::REPLACEMENTS;
 
@@ -88,7 +90,8 @@ impl Level {
     /// Older programs read a list with several learners, and carry the other records along unread.
     /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
-        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES | Level::INTENTS) {
+        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES | Level::INTENTS | Level::WITNESSES)
+        {
             Level::FIRST
         } else {
             self

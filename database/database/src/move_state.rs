@@ -11,8 +11,11 @@ use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError, V
 
 use crate::auth::UserChange;
 use crate::codec::{decode_stored, record, variants};
+use crate::level::Level;
 
 pub(crate) const META_MOVE: &[u8] = b"move";
+/// The topic of the note that says that the source has another history than the copy.
+pub(crate) const HISTORY_TOPIC: &str = "history";
 
 /// The time to live of a lease that only a key has named so far.
 pub(crate) const UNKNOWN_TTL: i64 = 0;
@@ -221,6 +224,18 @@ pub(crate) enum Step {
     Force {
         skipped: u64,
     },
+    /// As `Force`, for a copy that no longer follows, or not yet.
+    ForceStale {
+        skipped: u64,
+    },
+    /// A standby leaves its witness (`moving/witness.rs`) with this time at its primary.
+    /// Without a time it only asks for that witness, and is no entry.
+    Witness(Option<u64>),
+    /// As `Identify`, for a source with a new id, whose term may be lower.
+    Replace {
+        cluster_id: u64,
+        term: u64,
+    },
 }
 
 variants!(Phase {
@@ -268,6 +283,9 @@ variants!(Step {
     13 => Complete(at, lag),
     14 => Fence(is_raised),
     15 => Force { skipped },
+    16 => ForceStale { skipped },
+    17 => Witness(at),
+    18 => Replace { cluster_id, term },
 });
 
 impl MoveState {
@@ -300,6 +318,23 @@ impl MoveState {
         self.phase.takes_changes() && !self.is_fenced()
     }
 
+    /// Why the source is known to have another history than the copy, which may then be the last one.
+    pub fn parting(&self) -> Option<&str> {
+        self.notes.get(HISTORY_TOPIC).map(String::as_str)
+    }
+
+    /// Whether a copy that does not follow may be forced to lead. A stale copy of a sound etcd may
+    /// not: it lacks changes that this cluster has acknowledged, and etcd still has.
+    pub(crate) fn may_lead_while_stale(&self) -> bool {
+        let is_whole = self.phase.passes_reads_on() && self.next_page.is_none();
+        is_whole && (self.is_standby || self.parting().is_some())
+    }
+
+    /// Whether this cluster was a standby, and has taken over without its primary's answer.
+    pub fn may_have_unfenced_primary(&self) -> bool {
+        self.is_standby && self.forced_at.is_some()
+    }
+
     /// What messages call the source.
     pub fn source_name(&self) -> &'static str {
         if self.is_standby { "the primary" } else { "etcd" }
@@ -315,6 +350,7 @@ impl MoveState {
                     known <= Some(&fence(*is_raised)) && self.fenced_by().is_none_or(|other| other == *id)
                 }
                 Step::Mirror { .. } | Step::Leases(_) => known == Some(&fence(true)),
+                Step::Witness(at) => at.is_some(),
                 _ => false,
             };
         }
@@ -328,11 +364,14 @@ impl MoveState {
             Step::Users(users) if users.revision < self.users_revision && phase != Stale => false,
             Step::Leases(_) if phase == Returning => is_current,
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
-            Step::Identify { .. } | Step::Equal { .. } | Step::Unequal | Step::Note { .. } => {
-                phase != Finished
-            }
+            Step::Identify { .. }
+            | Step::Replace { .. }
+            | Step::Equal { .. }
+            | Step::Unequal
+            | Step::Note { .. } => phase != Finished,
             Step::Complete(..) => phase.source_leads(),
-            Step::Fence(_) => false,
+            Step::Fence(_) | Step::Witness(_) => false,
+            Step::ForceStale { .. } => is_current && self.may_lead_while_stale(),
             Step::Force { .. } if phase.is_under_way() => is_current && phase == Switching,
             Step::Force { .. } => self.is_fenced(),
             Step::Order(order) => {
@@ -382,11 +421,20 @@ impl MoveChange {
     }
 
     pub(crate) fn enters_phase(&self) -> bool {
-        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::Fence(_) | Step::Force { .. })
+        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::Fence(_))
+            || self.skips_revisions()
     }
 
     pub(crate) fn skips_revisions(&self) -> bool {
-        matches!(self.step, Step::Force { .. })
+        matches!(self.step, Step::Force { .. } | Step::ForceStale { .. })
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        match self.step {
+            Step::ForceStale { .. } | Step::Witness(_) | Step::Replace { .. } => Level::WITNESSES,
+            _ if self.standby.is_some() => Level::FENCES,
+            _ => Level::MOVE,
+        }
     }
 }
 
@@ -413,7 +461,9 @@ impl fmt::Debug for MoveChange {
             Step::Complete(..) => f.write_str("the copy is complete"),
             Step::Fence(true) => f.write_str("raise a fence"),
             Step::Fence(false) => f.write_str("lift a fence"),
-            Step::Force { .. } => f.write_str("lead by force"),
+            Step::Force { .. } | Step::ForceStale { .. } => f.write_str("lead by force"),
+            Step::Witness(_) => f.write_str("leave a witness"),
+            Step::Replace { cluster_id, .. } => write!(f, "the source is now cluster {cluster_id:x}"),
         }
     }
 }

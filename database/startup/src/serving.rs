@@ -189,7 +189,7 @@ async fn try_start(
     let (pinned_bytes, version_bytes) = memory::divide(config.cache_bytes, threads.here);
     (member.pinned_bytes, member.version_cache_bytes) = (Some(pinned_bytes), Some(version_bytes));
     member.spare_files = share.spare_files;
-    member.follow = follow::options(&config.follow)?;
+    member.follow = follow::options(config)?;
     member.kerberos = kerberos(config)?;
     (member.slow_request, member.slow_apply) = (Some(config.slow_request), Some(config.slow_apply));
     member.audit_log = audit::open(config, &metrics)?;

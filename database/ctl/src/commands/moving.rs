@@ -12,7 +12,7 @@ use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
 use synod_client::moment::format_time;
 use synod_client::{Client, Repeat, call, words};
-use synod_database::moving::is_fence;
+use synod_database::moving::{REHEARSAL, is_fence};
 
 use super::Context;
 use crate::format::Format;
@@ -41,6 +41,9 @@ pub enum Command {
         /// Switch without etcd or the primary, because it is lost. Its last changes may be missing
         #[arg(long)]
         force: bool,
+        /// Only make the checks, with the comparison of hashes. The exit code is 1 for an obstacle
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Let etcd or the primary lead again, with all changes since the switch
     #[command(
@@ -48,7 +51,7 @@ pub enum Command {
     )]
     Back {
         /// Only lift the fence at the --endpoints of etcd or of the primary. Stop the cluster that
-        /// follows it for good first
+        /// follows it for good first; a primary refuses while its standby runs
         #[arg(long)]
         force: bool,
     },
@@ -73,7 +76,9 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
     };
     let response = match *command {
         Command::Status { skip_clients } => state(&client, !skip_clients).await,
-        Command::Switch { ignore_clients, force } => order("leading", force, ignore_clients).await,
+        Command::Switch { ignore_clients, force, dry_run } => {
+            order(if dry_run { REHEARSAL } else { "leading" }, force, ignore_clients).await
+        }
         Command::Back { force: false } => order("following", false, false).await,
         Command::Back { force: true } => match state(&client, false).await {
             Err(failure) if is_etcd(&failure) => return lift_fences(context, &client).await,
@@ -93,16 +98,32 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
         || Failure::usage("this server is etcd or an older Synod; give the --endpoints of the new cluster");
     let json = response.map_err(|failure| if is_etcd(&failure) { not_synod() } else { failure })?.json;
     let state = parse(&json)?;
-    let (rows, is_in_step) = describe(&state);
+    let (mut rows, is_in_step) = describe(&state);
     let (mut printer, is_status) = (context.printer(), matches!(command, Command::Status { .. }));
     if is_json {
         printer.line(&json)?;
     }
-    let is_shown = |topic: &str| !is_json && (is_status || matches!(topic, "phase" | "forced"));
+    if matches!(command, Command::Switch { dry_run: true, .. }) {
+        rows.push(("dry run", "all checks have passed, and nothing was switched".to_owned()));
+    }
+    if matches!(command, Command::Finish { force: true }) {
+        rows.push(("fence", advice_on_fence(state["is_standby"] == true).to_owned()));
+    }
+    let is_shown =
+        |topic: &str| !is_json && (is_status || matches!(topic, "phase" | "forced" | "fence" | "dry run"));
     for (topic, text) in rows.iter().filter(|(topic, _)| is_shown(topic)) {
         printer.line(format_args!("{topic:12}{}", text.replace('\n', &format!("\n{:12}", ""))))?;
     }
     Ok(if is_in_step || !is_status { Exit::Fine } else { Exit::Bad })
+}
+
+fn advice_on_fence(is_standby: bool) -> &'static str {
+    if is_standby {
+        "the primary may not be fenced, and would take changes if it came back\n\
+         This cluster fences it then, but only while its members have --follow"
+    } else {
+        "etcd may not be fenced, and would take changes if it came back. Make sure that it stays down"
+    }
 }
 
 fn parse(json: &str) -> Result<Value, Failure> {

@@ -3,13 +3,16 @@
 //! A new leader skips the revisions that the copy has, but begins an incomplete base again. A stale
 //! copy is replaced only when the source has compacted beyond it. So the revision of this cluster
 //! never goes down, and a cause that stays costs at most one copy for each compaction.
+//!
+//! A copy may take longer than the source keeps its history. So a watch is opened before the
+//! snapshot, and its revisions wait on disk until the snapshot is copied.
 
 use futures_util::FutureExt as _;
 use futures_util::future::join3;
 use synod_storage::mvcc::{Revision, StoreError};
 
-use super::feed::bytes_of;
-use super::host::{Changes as _, Host, MoveError, Snapshot, Source, race};
+use super::feed::{bytes_of, fill_batch};
+use super::host::{Changes as _, Host, MoveError, Snapshot, Source, SourceStatus, Spool, race};
 use super::leader::{LONG_REST_FACTOR, Leader};
 use crate::auth::auth_of;
 use crate::held_keys_of;
@@ -54,9 +57,33 @@ pub(super) async fn run(host: &impl Host) {
     let ((), (), ()) = join3(copy, status, users).await;
 }
 
+/// Puts the source's revisions after `last` into a spool, for as long as that is possible. The feed
+/// has to fetch the rest.
+async fn record<T>(host: &impl Host, mut last: Revision, spool: &impl Spool) -> T {
+    while record_watch(host, &mut last, spool).await.is_err_and(|error| error.is_transient()) {
+        host.sleep(host.config().unit / 10).await;
+    }
+    std::future::pending().await
+}
+
+async fn record_watch(host: &impl Host, last: &mut Revision, spool: &impl Spool) -> Result<(), MoveError> {
+    let mut watch = host.source().watch(*last).await?;
+    while !host.is_disk_full() {
+        let mut changes = watch.next().await?;
+        fill_batch(&mut changes, &mut watch)?;
+        changes.retain(|change| change.kv.mod_revision > *last);
+        if let Some(newest) = changes.last().map(|change| change.kv.mod_revision) {
+            spool.push(changes).await?;
+            *last = newest;
+        }
+    }
+    Ok(())
+}
+
 impl<H: Host> Leader<'_, H> {
     async fn copy(&mut self) -> Result<(), MoveError> {
         let own = self.progress()?;
+        self.check_not_parted()?;
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
             let text = format!(
                 "a new copy begins when {} is compacted beyond revision {}",
@@ -69,11 +96,32 @@ impl<H: Host> Leader<'_, H> {
             let text = "this cluster has keys, users or shards of its own; start it with empty directories";
             return Err(MoveError::Obstacle(text.to_owned()));
         }
+        self.check_copy_is_spare().await?;
         let status = self.source().status().await?;
         // This waits until all members can read the entries of a move.
         let text = "the leader is downloading a snapshot".to_owned();
         self.commit(&[Step::Note { topic: TOPIC.to_owned(), text }]).await?;
+        let spool = self.host.spool()?;
+        let recording = record(self.host, self.source_revision().await?, &spool);
+        let copied = async {
+            self.copy_snapshot(status).await?;
+            self.note(TOPIC, "the snapshot is copied, and the later revisions follow".to_owned()).await;
+            self.drain(&spool).await
+        };
+        race(copied, recording).await?;
+        drop(spool);
+        let unit = self.host.config().unit;
+        let feed = self.repeat("feed", unit / 10, || self.feed());
+        let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
+        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
+        Ok(())
+    }
+
+    /// Downloads a snapshot, and only then replaces what this cluster has.
+    async fn copy_snapshot(&mut self, status: SourceStatus) -> Result<(), MoveError> {
         let mut snapshot = self.source().snapshot().await?;
+        // The source may have been replaced meanwhile.
+        self.check_copy_is_spare().await?;
         let (own, compacted) = (self.progress()?, snapshot.compacted);
         if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
             let (id, users) = (self.host.entropy() as u32, std::mem::take(&mut snapshot.users));
@@ -82,13 +130,24 @@ impl<H: Host> Leader<'_, H> {
             self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
             self.stage += 1;
         }
-        self.import(snapshot).await?;
-        self.note(TOPIC, "the snapshot is copied, and the later revisions follow".to_owned()).await;
-        let unit = self.host.config().unit;
-        let feed = self.repeat("feed", unit / 10, || self.feed());
-        let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
-        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
-        Ok(())
+        self.import(snapshot).await
+    }
+
+    /// Applies the revisions of a spool, until the rest takes only a moment. A busy source would
+    /// never leave it empty.
+    async fn drain(&self, spool: &impl Spool) -> Result<(), MoveError> {
+        loop {
+            let began = self.host.now();
+            let changes = spool.pop().await?;
+            let next = self.progress()?.revision + 1;
+            if changes.first().is_none_or(|change| change.kv.mod_revision > next) {
+                return Ok(());
+            }
+            self.mirror(&changes).await?;
+            if spool.is_drained() && self.host.now().since(began) <= self.host.config().unit {
+                return Ok(());
+            }
+        }
     }
 
     /// Whether the source can no longer tell what has changed since a revision.

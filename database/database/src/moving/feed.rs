@@ -5,10 +5,10 @@ use synod_storage::mvcc::{
     KeyChange, KeyRange, Operation, RangeRequest, RequestOp, Revision, StoreError, TxnRequest,
 };
 
-use super::host::{Changes as _, Host, MoveError, Source as _, race};
+use super::host::{Changes, Host, MoveError, Source as _, race};
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, mirror_step};
-use crate::move_state::Step;
+use crate::move_state::{HISTORY_TOPIC, Step};
 
 /// The most entries, and about the most bytes, that are proposed together.
 const BATCH_ENTRIES_MAX: usize = 1_024;
@@ -16,21 +16,58 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 /// A silent watch gets one more unit of time for so many revisions that it is behind, because etcd
 /// reads all of them before it sends the first.
 const REVISIONS_PER_UNIT: Revision = 10_000;
+/// Each watch that sends nothing doubles the time of the next one, up to this factor. The source
+/// may only be slow, and would begin its work again for every new watch.
+const PATIENCE_MAX: u32 = 32;
 
 pub(super) fn bytes_of(changes: &[KeyChange]) -> usize {
     changes.iter().map(|change| change.kv.key.len() + change.kv.value.len()).sum()
 }
 
+/// Adds the changes that a watch has ready, up to the size of a batch.
+pub(super) fn fill_batch(changes: &mut Vec<KeyChange>, watch: &mut impl Changes) -> Result<(), MoveError> {
+    let mut bytes = bytes_of(changes);
+    while bytes < BATCH_BYTES_MAX
+        && changes.len() < BATCH_ENTRIES_MAX
+        && let Some(more) = watch.next().now_or_never().transpose()?
+    {
+        bytes += bytes_of(&more);
+        changes.extend(more);
+    }
+    Ok(())
+}
+
+/// A watch was given up because nothing has arrived, for this reason.
+struct Stalled(MoveError);
+
 impl<H: Host> Leader<'_, H> {
-    /// Follows one watch until it fails.
+    /// Follows the source until a watch fails.
     pub async fn feed(&self) -> Result<(), MoveError> {
-        match self.follow_watch().await {
-            Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
-                self.check_whole_source().await?;
-                self.commit(&[Step::Overtaken { compacted }]).await
+        let mut patience = 1;
+        loop {
+            let before = self.progress()?.revision;
+            match self.follow_watch(patience).await {
+                Ok(Stalled(reason)) => self.note("feed", reason.to_string()).await,
+                Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
+                    return self.give_up_overtaken(compacted).await;
+                }
+                Err(error) => return Err(error),
             }
-            result => result,
+            patience = if self.progress()?.revision > before { 1 } else { PATIENCE_MAX.min(patience * 2) };
         }
+    }
+
+    async fn give_up_overtaken(&self, compacted: Revision) -> Result<(), MoveError> {
+        let checked = async {
+            self.check_copy_is_spare().await?;
+            self.check_whole_source().await
+        };
+        if let Err(error) = checked.await {
+            self.report("feed", Err(error.clone())).await;
+            self.host.sleep(self.host.config().unit).await;
+            return Err(error);
+        }
+        self.commit(&[Step::Overtaken { compacted }]).await
     }
 
     /// Fails while a primary has lost keys. Its standby may have their last copy, so that stays as
@@ -49,16 +86,14 @@ impl<H: Host> Leader<'_, H> {
              the primary and force a switch. A new copy begins when the primary's range is deleted",
             self.progress()?.revision
         );
-        self.note("feed", text.clone()).await;
-        self.host.sleep(self.host.config().unit).await;
         Err(MoveError::Obstacle(text))
     }
 
     /// Follows a watch that begins with the copy's newest revision, or else right after it.
-    async fn follow_watch(&self) -> Result<(), MoveError> {
+    async fn follow_watch(&self, patience: u32) -> Result<Stalled, MoveError> {
         // etcd may omit deletions at its compacted revision, so the first one must not be needed.
         let newest = self.progress()?.revision;
-        match self.follow_from(newest, self.is_standby()).await {
+        match self.follow_from(newest, true, patience).await {
             // The copy is from a snapshot of the very revision at which the primary gave up keys.
             Err(MoveError::Store(StoreError::Compacted { compacted, .. }))
                 if self.is_standby()
@@ -66,7 +101,8 @@ impl<H: Host> Leader<'_, H> {
                     && self.progress()?.compacted == newest
                     && !self.source().is_compacted(newest).await? =>
             {
-                self.follow_from(compacted, false).await
+                self.check_copy_is_spare().await?;
+                self.follow_from(compacted, false, patience).await
             }
             result => result,
         }
@@ -74,42 +110,71 @@ impl<H: Host> Leader<'_, H> {
 
     /// Follows a watch from the revision `first`. If that `is_unchecked`, it is compared with the
     /// copy.
-    async fn follow_from(&self, first: Revision, mut is_unchecked: bool) -> Result<(), MoveError> {
+    async fn follow_from(
+        &self,
+        first: Revision,
+        mut is_unchecked: bool,
+        patience: u32,
+    ) -> Result<Stalled, MoveError> {
         let mut watch = self.source().watch(first).await?;
         // A watch that is refused at once must not take back the note of that.
         let first_changes =
             race(watch.next().map(Some), self.host.sleep(self.host.config().unit / 10).map(|()| None));
         let mut first_changes = first_changes.await.transpose()?;
-        self.note("feed", String::new()).await;
+        if patience == 1 {
+            self.note("feed", String::new()).await;
+        }
         loop {
-            let mut changes = match first_changes.take() {
-                Some(changes) => changes,
-                None => race(watch.next(), self.stalled_watch().map(Err)).await?,
+            let next = match first_changes.take() {
+                Some(changes) => Ok(changes),
+                None => self.next_changes(&mut watch, patience).await?,
             };
-            let mut bytes = bytes_of(&changes);
-            while bytes < BATCH_BYTES_MAX
-                && changes.len() < BATCH_ENTRIES_MAX
-                && let Some(more) = watch.next().now_or_never().transpose()?
-            {
-                bytes += bytes_of(&more);
-                changes.extend(more);
-            }
-            if std::mem::take(&mut is_unchecked) {
+            let mut changes = match next {
+                Ok(changes) => changes,
+                Err(stalled) => return Ok(stalled),
+            };
+            fill_batch(&mut changes, &mut watch)?;
+            let is_first = std::mem::take(&mut is_unchecked);
+            if is_first {
                 self.check_overlap(first, &changes)?;
             }
             self.mirror(&changes).await?;
+            if is_first {
+                self.note(HISTORY_TOPIC, String::new()).await;
+            }
+            if self.progress()?.revision > first {
+                self.note("feed", String::new()).await;
+            }
+        }
+    }
+
+    /// Waits for a watch for as long as it receives bytes, or has nothing to send.
+    async fn next_changes(
+        &self,
+        watch: &mut impl Changes,
+        patience: u32,
+    ) -> Result<Result<Vec<KeyChange>, Stalled>, MoveError> {
+        loop {
+            let before = watch.received_bytes();
+            match race(watch.next().map(Ok), self.stalled_watch(patience).map(Err)).await {
+                Ok(changes) => return changes.map(Ok),
+                Err(error) if !error.is_transient() => return Err(error),
+                Err(error) if watch.received_bytes() == before => return Ok(Err(Stalled(error))),
+                Err(_) => {}
+            }
         }
     }
 
     /// Resolves when a watch that has been silent since this call cannot be trusted.
-    async fn stalled_watch(&self) -> MoveError {
+    async fn stalled_watch(&self, patience: u32) -> MoveError {
         let unit = self.host.config().unit;
         loop {
             self.host.sleep(unit).await;
             match self.source_revision().await.map(|found| found - self.host.progress().revision) {
-                Ok(..=0) => {}
+                Ok(..=0) => self.note("feed", String::new()).await,
                 Ok(behind) => {
-                    self.host.sleep(unit * (2 + (behind / REVISIONS_PER_UNIT).min(600) as u32)).await;
+                    let units = 2 * patience + (behind / REVISIONS_PER_UNIT).min(600) as u32;
+                    self.host.sleep(unit * units).await;
                     return MoveError::Unavailable(format!(
                         "{} has new revisions, and its watch sends none",
                         self.name()
@@ -124,7 +189,13 @@ impl<H: Host> Leader<'_, H> {
     pub async fn mirror(&self, changes: &[KeyChange]) -> Result<(), MoveError> {
         // The source may be on the same disk.
         if self.host.is_disk_full() {
-            return Err(MoveError::Diverged("the disk of this cluster's leader is full".to_owned()));
+            let text = "the disk of this cluster's leader is full".to_owned();
+            // The clients of a move would wait for the copy. A standby can go on when it has room.
+            return Err(if self.is_standby() {
+                MoveError::Obstacle(text)
+            } else {
+                MoveError::Diverged(text)
+            });
         }
         let (mut last, mut steps, mut bytes) = (self.progress()?.revision, Vec::new(), 0);
         for changes in by_revision(changes) {
@@ -133,10 +204,7 @@ impl<H: Host> Leader<'_, H> {
                 continue;
             }
             if revision > last + 1 {
-                return Err(MoveError::Diverged(format!(
-                    "{} has sent revision {revision} after {last}",
-                    self.name()
-                )));
+                return Err(self.parted(&format!("has sent revision {revision} after {last}")));
             }
             if is_large(changes) || steps.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
                 self.commit(&steps).await?;

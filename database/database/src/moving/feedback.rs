@@ -12,10 +12,11 @@ use futures_util::future::{maybe_done, try_join_all};
 use synod_machine::Mono;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{
-    EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation, Revision, StoreError, View,
+    EventKind, HistoryLimits, KeyChange, KeyRange, LeaseId, Operation, Outcome, RangeRequest, RequestOp,
+    ResponseOp, Revision, StoreError, TxnRequest, View,
 };
 
-use super::host::{Host, MoveError, Source as _, race, recent_progress};
+use super::host::{Host, MoveError, Source as _, propose, race, recent_progress};
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, mirror_step};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
@@ -79,15 +80,22 @@ impl<'l, H: Host> Feedback<'l, H> {
         let own = leader.progress()?;
         if status.cluster_id != own.state.cluster_id {
             // An operator may have replaced the source by one from a snapshot of this cluster. A
-            // primary must be fenced before its leases end, and a revision after the gap of a
-            // forced switch shows its origin sooner than a hash.
-            let is_kin =
-                own.state.forced_at.is_some() && (own.compacted..=own.revision).contains(&status.revision);
-            let cluster_id = match is_kin {
+            // primary must be fenced before its leases end, so after a forced switch its origin
+            // is checked under the fence.
+            let may_be_kin = own.state.may_have_unfenced_primary()
+                && (own.compacted..=own.revision).contains(&status.revision);
+            let cluster_id = match may_be_kin {
                 true => status.cluster_id,
                 false => leader.sparingly("way back", leader.prove_equality()).await?.cluster_id,
             };
-            leader.commit(&[Step::Identify { cluster_id, term: status.term }]).await?;
+            if may_be_kin {
+                leader.commit(&[Step::Unequal]).await?;
+            }
+            let term = status.term;
+            if propose(host, leader.stage, &[Step::Replace { cluster_id, term }]).await.is_err() {
+                // A member of 0.1.4 knows only this step, which keeps the higher term.
+                leader.commit(&[Step::Identify { cluster_id, term }]).await?;
+            }
         }
         let state = leader.progress()?.state;
         let fenced_in = state.is_standby.then_some(state.epoch);
@@ -202,6 +210,13 @@ impl<'l, H: Host> Feedback<'l, H> {
 
     /// Sends some revisions at once.
     async fn send(&mut self, view: &View<H::Reader>, changes: &[KeyChange]) -> Result<(), MoveError> {
+        let revisions = by_revision(changes);
+        if is_large_deletion(revisions[0]) && self.revoke_if_equal(revisions[0]).await? {
+            return Ok(());
+        }
+        // The next one has to come first in a window of its own.
+        let later = revisions[1..].iter().take_while(|changes| !is_large_deletion(changes));
+        let changes = &changes[..revisions[0].len() + later.map(|changes| changes.len()).sum::<usize>()];
         let mut leases = BTreeMap::new();
         for id in changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0) {
             let ttl = view.lease_ttl_seconds(id)?.or(self.leases.get(&id).copied());
@@ -217,13 +232,42 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
+    /// Ends a lease at the source if that makes exactly these deletions, and returns whether it did.
+    /// A request that names each key may be too large for etcd.
+    async fn revoke_if_equal(&mut self, deletions: &[KeyChange]) -> Result<bool, MoveError> {
+        let source = self.leader.source();
+        let first = RangeRequest { range: KeyRange::key(deletions[0].kv.key.clone()), ..Default::default() };
+        let read = TxnRequest { success: vec![RequestOp::Range(first)], ..Default::default() };
+        let found = source.execute(&Operation::Txn(read)).await?;
+        let Outcome::Txn(txn) = &found.outcome else { return Ok(false) };
+        let [ResponseOp::Range { response, .. }] = &txn.responses[..] else { return Ok(false) };
+        let Some(id) = response.kvs.first().map(|kv| kv.lease).filter(|id| *id != 0) else {
+            return Ok(false);
+        };
+        let (_, mut keys) = source.lease(id).await?.unwrap_or_default();
+        keys.sort_unstable();
+        if found.revision != self.revision || !keys.iter().eq(deletions.iter().map(|change| &change.kv.key)) {
+            return Ok(false);
+        }
+        self.check_stage().await?;
+        let made = source.execute(&Operation::LeaseRevoke { id }).await?.revision;
+        if made != self.revision + 1 {
+            return Err(MoveError::Diverged(format!("etcd has changed by itself before revision {made}")));
+        }
+        self.leases.remove(&id);
+        self.revision = made;
+        self.last = deletions.last().cloned();
+        Ok(true)
+    }
+
     /// Grants the leases that the source lacks. One whose id was used for a shorter lease before is
     /// replaced, unless that would delete keys.
     async fn grant(&mut self, leases: BTreeMap<LeaseId, i64>) -> Result<(), MoveError> {
         let mut grants = Vec::new();
         for (id, ttl_seconds) in leases {
             if let Some(theirs) = self.leases.get(&id) {
-                if *theirs >= ttl_seconds || matches!(self.leader.source().lease(id).await?, Some((_, true)))
+                if *theirs >= ttl_seconds
+                    || self.leader.source().lease(id).await?.is_some_and(|(_, keys)| !keys.is_empty())
                 {
                     continue;
                 }
@@ -258,6 +302,10 @@ impl<'l, H: Host> Feedback<'l, H> {
         recent_progress(self.leader.host).await?;
         self.leader.progress().map(drop)
     }
+}
+
+fn is_large_deletion(revision: &[KeyChange]) -> bool {
+    is_large(revision) && revision.iter().all(|change| change.deleted)
 }
 
 /// The changes of whole revisions, about `events_max` of them.

@@ -3,22 +3,29 @@
 //! The member's knowledge of the phase may be old, so each answer rests on a read index, or on the
 //! entry that repeats its revision.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use synod_storage::mvcc::{Operation, Outcome, ResponseOp, Revision, TxnResponse};
 
 use super::host::{
-    Exchange, Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress,
-    within,
+    Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress, within,
 };
+use super::leader::Leader;
+pub use super::orders::{order, rehearse_switch};
 use super::primary::FENCED;
-use crate::move_state::{Fence, MoveState, Order, Phase, Step};
+use crate::move_state::{MoveState, Phase, Step};
 
 /// The units of time after which a request fails, as in etcd with its default settings.
 const REQUEST_UNITS: u32 = 7;
+/// The reason why a standby refuses changes.
+pub const STANDBY: &str = "this cluster is a standby; send changes to its primary";
+/// The reason why a member that may not change its source refuses changes, renewals and a switch.
+pub const READ_ONLY: &str =
+    "this member has --follow-read-only, and changes nothing in the cluster that it follows";
 
-fn limit(host: &impl Host) -> (&'static str, Duration) {
+pub(super) fn limit(host: &impl Host) -> (&'static str, Duration) {
     ("the request", host.config().unit * REQUEST_UNITS)
 }
 
@@ -33,9 +40,23 @@ async fn check_standby(host: &impl Host) -> Result<(), MoveError> {
     // Without a majority it is refused all the same.
     race(host.read_index().map(drop), host.sleep(host.config().unit)).await;
     if host.until(|it| it.state.phase != Phase::Switching).await.state.phase.source_leads() {
-        return Err(MoveError::Obstacle("this cluster is a standby; send changes to its primary".to_owned()));
+        return Err(MoveError::Obstacle(STANDBY.to_owned()));
     }
     Ok(())
+}
+
+/// Fails if this member may not change the source.
+pub fn check_may_write(host: &impl Host) -> Result<(), MoveError> {
+    if host.config().is_read_only { Err(MoveError::Obstacle(READ_ONLY.to_owned())) } else { Ok(()) }
+}
+
+/// Fails if the source has answered with a revision below `own`, and tells the other members. They
+/// must not wait for the leader to notice, because the source may pass that revision before.
+async fn check_not_behind(host: &impl Host, own: &Progress, found: Revision) -> Result<(), MoveError> {
+    let leader = Leader { host, stage: own.state.stage };
+    let Err(MoveError::Parted(reason)) = leader.check_not_behind(found, own.revision) else { return Ok(()) };
+    leader.record_parting(reason.clone()).await?;
+    Err(MoveError::Parted(reason))
 }
 
 /// Waits for a moment, or for a new epoch.
@@ -65,6 +86,9 @@ pub async fn change(
                 check_standby(host).await?;
                 continue;
             }
+            if state.phase.source_leads() {
+                check_may_write(host)?;
+            }
             if let Operation::Compact { revision } = operation {
                 spare_feed(host, &state, *revision).await;
             }
@@ -72,9 +96,12 @@ pub async fn change(
                 return Ok(None);
             }
             match pass_on(host, operation, &permit).await {
-                Err(MoveError::NotSent(_) | MoveError::Fenced | MoveError::Outdated) => {
-                    pause(host, state.epoch).await
-                }
+                Err(
+                    MoveError::NotSent(_)
+                    | MoveError::LoginRefused(_)
+                    | MoveError::Fenced
+                    | MoveError::Outdated,
+                ) => pause(host, state.epoch).await,
                 result => return result.map(Some),
             }
         }
@@ -106,7 +133,8 @@ async fn pass_on(
 ) -> Result<Executed, MoveError> {
     host.source().connect().await?;
     // The fence stays for long enough after a switch to stop this request.
-    let sent = recent_progress(host).await?.state;
+    let own = recent_progress(host).await?;
+    let sent = Arc::clone(&own.state);
     if !sent.phase.source_leads() {
         return Err(MoveError::Outdated);
     }
@@ -118,6 +146,13 @@ async fn pass_on(
     if let Ok(executed) = &result
         && has_made_revision(&executed.outcome)
     {
+        if !sent.phase.passes_reads_on() {
+            match check_not_behind(host, &own, executed.revision - 1).await {
+                // The copy is stale now, so later reads go to the source, which has the change.
+                Ok(()) | Err(MoveError::Parted(_)) => {}
+                Err(error) => return Err(MoveError::Unavailable(error.to_string())),
+            }
+        }
         // Before the next handover, the copy can have this revision only from the source.
         let state = reach(host, &sent, executed.revision).await.state;
         if state.handovers == sent.handovers && !state.phase.passes_reads_on() {
@@ -237,75 +272,37 @@ where
 {
     let at_source = &at_source;
     let follow = |own: Progress| async move {
+        if let Some(reason) = own.state.parting().filter(|_| own.state.is_standby) {
+            return Err(MoveError::Parted(reason.to_owned()));
+        }
         if own.state.phase.passes_reads_on() {
             return at_source().await.map(Some);
         }
         if host.config().flaw != Some(MoveFlaw::ReadsFromCopy) {
             let revision = host.source().revision().await?;
-            host.until(|it| it.revision >= revision).await;
+            // The next attempt finds the copy stale, or the note of a standby.
+            check_not_behind(host, &own, revision).await.map_err(|_| MoveError::Outdated)?;
+            let reached = host.until(|it| it.revision >= revision || it.state.parting().is_some()).await;
+            if reached.state.parting().is_some() {
+                return Err(MoveError::Outdated);
+            }
         }
         Ok(None)
     };
     ask(host, follow, || async { None }).await
 }
 
-/// Gives the leader an order, and waits until it has succeeded or is refused.
-pub async fn order(host: &impl Host, order: Order) -> Result<(), MoveError> {
-    loop {
-        host.read_index().await?;
-        let state = host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state;
-        let is_primary = state.was_fenced() && !state.phase.is_under_way();
-        let obstacle = match (state.phase, order.to) {
-            (_, Phase::Following) if is_primary && order.is_forced => return overrule(host, &state).await,
-            _ if state.is_fenced() && !(order.is_forced && order.to == Phase::Finished) => FENCED.to_owned(),
-            (phase, wanted) if phase == wanted => return Ok(()),
-            (Phase::Finished, _) => "the move is finished".to_owned(),
-            _ if is_primary => "this cluster is the primary; give the --endpoints of its standby".to_owned(),
-            (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
-            (Phase::Idle | Phase::Copying, _) => "the copy is not complete".to_owned(),
-            (Phase::Following, Phase::Finished) => {
-                format!("{} still leads, so switch first", state.source_name())
-            }
-            _ => match propose(host, state.epoch, &[Step::Order(order)]).await {
-                Err(MoveError::Outdated) => continue,
-                Err(error) => return Err(error),
-                Ok(()) => match host.until(|it| it.state.order != Some(order)).await.state {
-                    state if state.phase.at_rest() == order.to => return await_lift(host, &state).await,
-                    state if state.order.is_none() && !state.refusal.is_empty() => state.refusal.clone(),
-                    _ => "another order has replaced this one".to_owned(),
-                },
-            },
-        };
-        return Err(MoveError::Obstacle(obstacle));
-    }
-}
-
-/// Waits after the return of a standby until its primary serves again.
-async fn await_lift(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
-    let is_old = |fence: Fence| fence.is_raised && fence.epoch < state.epoch;
-    let lifted = async {
-        while state.is_standby
-            && state.phase.source_leads()
-            && !host
-                .source()
-                .exchange(Exchange::of(state.id))
-                .await
-                .is_ok_and(|it| !it.fence.is_some_and(is_old))
+/// Waits until this member has the users that etcd has now, or those that this cluster has if it
+/// leads. etcd gets each change from root, and would not notice that its caller has lost a right.
+pub async fn await_users(host: &impl Host) -> Result<(), MoveError> {
+    let at_source = |own: Progress| async move {
+        if !own.state.is_standby
+            && let Some(found) = host.source().users_version().await?
         {
-            host.sleep(host.config().pause()).await;
+            host.until(|it| it.state.users_revision.max(1) >= found.revision || it.state.parting().is_some())
+                .await;
         }
         Ok(())
     };
-    let late =
-        "the standby has handed over, but the primary may still be fenced; `synod move status` shows why";
-    within(host, limit(host), lifted).await.map_err(|_| MoveError::Obstacle(late.to_owned()))
-}
-
-/// Lets a primary lead again, although its standby has not handed over.
-async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
-    match propose(host, state.epoch, &[Step::Force { skipped: host.config().skipped_revisions }]).await {
-        // It is not fenced.
-        Err(MoveError::Outdated) => Ok(()),
-        result => result,
-    }
+    ask(host, at_source, || async {}).await
 }

@@ -134,7 +134,8 @@ impl<H: Host> Leader<'_, H> {
         failed_at: &mut Option<Mono>,
     ) -> Result<(), MoveError> {
         let (now, unit, state) = (self.host.now(), self.host.config().unit, self.progress()?.state);
-        let is_final = matches!(error, MoveError::Obstacle(_) | MoveError::Diverged(_));
+        let is_final =
+            matches!(error, MoveError::Obstacle(_) | MoveError::Diverged(_) | MoveError::Parted(_));
         if state.order != Some(order) {
             *failed_at = None;
         } else if is_final || now.since(*failed_at.get_or_insert(now)) > unit * RETRY_UNITS {
@@ -175,24 +176,40 @@ impl<H: Host> Leader<'_, H> {
 
     /// Does all that needs no fence, and returns the leases of an etcd.
     async fn prepare_switch(&self, order: Order) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
-        self.host.check_room()?;
-        self.lift_fences().await?;
-        within(self.host, self.limit("catching up", APPROACH_UNITS), self.catch_up()).await?;
+        self.check_switch(order).await?;
         if self.is_standby() {
-            return self.compare().await.map(|()| BTreeMap::new());
+            return Ok(BTreeMap::new());
         }
-        try_join(self.check_clients(order), self.compare()).await?;
         self.follow_leases_and_compactions().await?;
         // A lease that expired under the fence could not be renewed, and would end the way back.
         self.renew_all().await
     }
 
-    async fn check_loss(&self) -> Result<(), MoveError> {
+    /// Asks all that can refuse a planned switch before the fence.
+    pub async fn check_switch(&self, order: Order) -> Result<(), MoveError> {
+        self.host.check_room()?;
+        self.lift_fences().await?;
+        within(self.host, self.limit("catching up", APPROACH_UNITS), self.catch_up()).await?;
+        if self.is_standby() {
+            return self.compare().await;
+        }
+        try_join(self.check_clients(order), self.compare()).await.map(drop)
+    }
+
+    /// Fails unless the source is silent, and the copy is fit to lead without it.
+    pub async fn check_loss(&self) -> Result<(), MoveError> {
+        let (state, name) = (self.progress()?.state, self.name());
+        let can_switch = state.phase == Phase::Following && state.parting().is_none();
         let obstacle = match self.source().revision().await {
-            Ok(_) => format!("{} answers, so switch without --force", self.name()),
+            Ok(_) if can_switch => format!("{name} answers, so switch without --force"),
+            Ok(_) => format!("{name} answers, and would go on taking changes. Stop it first"),
+            Err(MoveError::LoginRefused(text)) => format!(
+                "{name} runs, and may still take changes: {text}\nMend the login and switch without --force, or \
+                 stop {name} first"
+            ),
             // Another standby may lead already.
             Err(MoveError::Obstacle(text)) if self.is_standby() => text,
-            Err(_) if self.progress()?.state.equal.is_none() && !self.is_standby() => {
+            Err(_) if state.equal.is_none() && can_switch && !self.is_standby() => {
                 "the copy was never compared with etcd, and may lack acknowledged writes".to_owned()
             }
             Err(_) => return Ok(()),

@@ -27,6 +27,8 @@ pub struct MoveConfig {
     pub compare_every: Duration,
     /// Whether a copy that begins makes this cluster a standby. Later the state decides.
     pub is_standby: bool,
+    /// Whether this member refuses whatever would change the source.
+    pub is_read_only: bool,
     /// The revisions that a forced switch skips. The other cluster must not have made as many.
     pub skipped_revisions: u64,
     /// A known bug, for tests.
@@ -72,6 +74,9 @@ pub enum MoveError {
     /// The request has not reached the source.
     #[error("{0}")]
     NotSent(String),
+    /// The source runs, but refuses this cluster's password or certificate. Nothing has changed.
+    #[error("{0}")]
+    LoginRefused(String),
     /// There was no answer, and a change may still take effect.
     #[error("{0}")]
     Unavailable(String),
@@ -90,9 +95,12 @@ pub enum MoveError {
     /// An operator has to act.
     #[error("{0}")]
     Obstacle(String),
-    /// The two clusters have different histories, or one cannot repeat the other's.
+    /// The two clusters differ, or one cannot repeat the other's changes.
     #[error("{0}")]
     Diverged(String),
+    /// The source has lost revisions that the copy has.
+    #[error("{0}")]
+    Parted(String),
     /// The move has gone on meanwhile.
     #[error("the move has entered another phase")]
     Outdated,
@@ -101,7 +109,7 @@ pub enum MoveError {
 impl MoveError {
     /// Whether the same request may succeed soon.
     pub fn is_transient(&self) -> bool {
-        matches!(self, MoveError::NotSent(_) | MoveError::Unavailable(_))
+        matches!(self, MoveError::NotSent(_) | MoveError::LoginRefused(_) | MoveError::Unavailable(_))
     }
 }
 
@@ -122,6 +130,8 @@ pub trait Host {
     type Reader: Reader;
     /// Its client of the source.
     type Source: Source;
+    /// Its queues on disk.
+    type Spool: Spool;
 
     /// The settings.
     fn config(&self) -> MoveConfig;
@@ -155,6 +165,18 @@ pub trait Host {
     }
     /// Fails if this cluster could not take changes, as with a full store.
     fn check_room(&self) -> Result<(), MoveError>;
+    /// An empty queue.
+    fn spool(&self) -> Result<Self::Spool, MoveError>;
+}
+
+/// A queue of whole revisions that need not fit into memory. It is gone when it is dropped.
+pub trait Spool {
+    /// Appends revisions. Only one such call is under way at a time.
+    async fn push(&self, changes: Vec<KeyChange>) -> Result<(), MoveError>;
+    /// Takes some of the oldest revisions; none if the queue is empty.
+    async fn pop(&self) -> Result<Vec<KeyChange>, MoveError>;
+    /// Whether the last [`Spool::pop`] has taken all that there was when it began.
+    fn is_drained(&self) -> bool;
 }
 
 /// The source, as root sees it. Each call ends in a bounded time while nothing arrives. All but
@@ -183,8 +205,8 @@ pub trait Source {
     }
     /// The leases of a member that has just made a linearizable read.
     async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError>;
-    /// The seconds that a lease was granted, and whether it has keys; `None` if it has ended.
-    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, bool)>, MoveError>;
+    /// The seconds that a lease was granted, and its keys; `None` if it has ended.
+    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, Vec<Bytes>)>, MoveError>;
     /// Renews leases, and returns the seconds of each; `None` for one that has ended.
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError>;
     /// The member ids of all alarms.
@@ -210,6 +232,11 @@ pub trait Changes {
     /// The next ones, or none at the end of a snapshot. A revision above the compacted one is never
     /// split. Dropping the future loses nothing.
     async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError>;
+
+    /// The bytes that have arrived, also those of a revision that is not complete yet.
+    fn received_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// A snapshot of the source.
@@ -276,10 +303,12 @@ pub struct Primary {
     pub(super) leases: BTreeMap<LeaseId, i64>,
     /// The fence of the standby that has asked.
     pub(super) fence: Option<Fence>,
+    /// The time in that standby's witness. Only a standby that has asked for it can read it.
+    pub(super) witnessed_at: Option<u64>,
 }
 
 record!(Exchange { id, epoch, steps, wants_leases, wants_hash });
-record!(Primary { revision, compacted, hash, leases, fence });
+record!(Primary { revision, compacted, hash, leases, fence, witnessed_at as trailing });
 
 /// The result of an operation at the source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

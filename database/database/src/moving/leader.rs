@@ -59,14 +59,9 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// The source's revision while it leads.
     pub async fn source_revision(&self) -> Result<Revision, MoveError> {
-        let (own, name) = (self.progress()?.revision, self.name());
-        match self.source().revision().await? {
-            found if found >= own => Ok(found),
-            found => Err(MoveError::Diverged(format!(
-                "{name} is at revision {found}, and the copy at {own}. If it was restored, start this cluster with \
-                 empty directories"
-            ))),
-        }
+        let own = self.progress()?.revision;
+        let found = self.source().revision().await?;
+        self.check_not_behind(found, own).map(|()| found)
     }
 
     /// Waits until the copy has all that the source has now.
@@ -83,7 +78,7 @@ impl<'h, H: Host> Leader<'h, H> {
         }
     }
 
-    /// Shows the result of a task, and gives up a copy that has diverged.
+    /// Shows the result of a task, and stops following a source that has diverged.
     pub async fn report(&self, topic: &str, result: Result<(), MoveError>) {
         let MoveState { phase, equal, .. } = *self.host.progress().state;
         if matches!(result, Err(MoveError::Diverged(_))) && !phase.source_leads() && equal.is_some() {
@@ -93,6 +88,11 @@ impl<'h, H: Host> Leader<'h, H> {
         match result {
             Ok(()) => self.note(topic, String::new()).await,
             Err(MoveError::Outdated) => {}
+            Err(MoveError::Parted(reason)) => {
+                // The task's next round repeats it.
+                let _ = self.record_parting(reason).await;
+                self.note(topic, String::new()).await;
+            }
             Err(MoveError::Diverged(reason)) if phase.source_leads() && phase != Phase::Stale => {
                 let _ = self.commit(&[Step::Enter(Phase::Stale, reason)]).await;
             }

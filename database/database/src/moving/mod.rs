@@ -26,6 +26,10 @@
 //! If the source is a Synod that keeps its clients, members refuse changes instead of passing them
 //! on. Its fence is checked in its log, and stays while this cluster leads (`primary.rs`).
 //!
+//! # The last copy
+//! A source that was restored or has lost its disks never costs the copy (`parting.rs`). A standby
+//! copies again only if its primary proves that it has the same history (`witness.rs`).
+//!
 //! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during
 //! one. A request that feeds the source arrives within [`MoveConfig::settling_time`], or never:
@@ -39,26 +43,31 @@ mod handover;
 mod host;
 mod leader;
 mod operations;
+mod orders;
+mod parting;
 mod primary;
 mod standby;
 #[cfg(test)]
 mod tests;
 mod upkeep;
 mod window;
+pub(crate) mod witness;
 
 use futures_util::future::{join, join3, join5};
 
 use self::host::race;
 pub use self::host::{
     Changes, Exchange, Executed, Host, MoveConfig, MoveError, MoveFlaw, Primary, Progress, Snapshot, Source,
-    SourceHash, SourceStatus,
+    SourceHash, SourceStatus, Spool,
 };
 use self::leader::Leader;
+pub use self::orders::REHEARSAL;
 pub use self::primary::{FENCED, history_hash};
 pub use self::upkeep::is_fence;
 use crate::move_state::Phase;
 
-/// Does the leader's work until the move is finished. Drop it when the member no longer leads.
+/// Does the leader's work until the move is finished, and the source is fenced. Drop it when the
+/// member no longer leads.
 pub async fn lead(host: &impl Host) {
     loop {
         while host.read_index().await.is_err() {
@@ -94,7 +103,7 @@ pub async fn lead(host: &impl Host) {
             }
         };
         if state.phase == Phase::Finished {
-            return;
+            return leader.fence_lost_primary().await;
         }
         // A copy goes through several stages with one snapshot.
         let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();

@@ -12,6 +12,7 @@ use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, StoreError, View};
 
 use super::host::{Exchange, MoveError, Primary, changes_of, check_replies};
+use super::witness;
 use crate::change::Change;
 use crate::codec::Codec;
 use crate::held_keys_of;
@@ -21,6 +22,9 @@ use crate::query::fold_hash;
 
 /// The reason why a fenced cluster refuses changes, renewals and linearizable reads.
 pub const FENCED: &str = "this cluster is fenced, because its counterpart leads; use that one";
+/// A fenced primary that is told to lead by force has this as its refusal for a while. The next
+/// request of its standby removes it, at whichever member it arrives.
+pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
 
 impl Exchange {
     /// A request that only asks for the revision.
@@ -55,26 +59,36 @@ impl Exchange {
         let Some(mut steps) = steps else {
             return obstacle("the standby has a newer version than the primary");
         };
-        // Fences that change nothing stay out of the log, so that it keeps its format level.
+        let witnessed_at = witness::find(view, self.id)?;
+        // Steps that change nothing stay out of the log, so that it keeps its format level.
         steps.retain(|step| match step {
             Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
             Step::Fence(false) => state.is_fenced(),
+            Step::Witness(at) => at.is_some_and(|at| witness::is_due(witnessed_at, at)),
             _ => true,
         });
-        if steps.is_empty() {
+        let mut changes = changes_of(Some(self.id), self.epoch, &steps);
+        if state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
+            changes.extend(changes_of(None, state.epoch, &[Step::Refuse(String::new())]));
+        }
+        if changes.is_empty() {
             return Ok(());
         }
-        check_replies(&steps, propose(changes_of(Some(self.id), self.epoch, &steps)).await)
+        let replies = propose(changes).await;
+        // A witness has to wait while a member is older. The standby offers it again.
+        if matches!(steps[..], [Step::Witness(_)]) { Ok(()) } else { check_replies(&steps, replies) }
     }
 
     /// The answer, from a view that shows what [`Exchange::receive`] has done.
     pub fn answer<S: Reader>(&self, view: &View<S>) -> Result<Primary, StoreError> {
+        let asks_for_witness = self.steps == [Step::Witness(None).to_bytes()];
         Ok(Primary {
             revision: view.revision(),
             compacted: view.compacted(),
             hash: if self.wants_hash { history_hash(view, view.revision())? } else { 0 },
             leases: if self.wants_leases { view.leases()?.into_iter().collect() } else { BTreeMap::new() },
             fence: MoveState::of(view)?.fences.get(&self.id).copied(),
+            witnessed_at: if asks_for_witness { witness::find(view, self.id)? } else { None },
         })
     }
 }

@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join;
-use synod_storage::mvcc::{KeyChange, LeaseId, Revision};
+use synod_storage::mvcc::{LeaseId, Revision};
 
-use super::feedback::history;
 use super::host::{Exchange, Host, MoveError, Primary, Source as _, changes_of};
 use super::leader::Leader;
 use crate::codec::Codec as _;
@@ -64,13 +63,17 @@ impl<H: Host> Leader<'_, H> {
     /// Copies the primary's leases and compactions, and records up to when the copy is complete.
     pub async fn follow_primary(&self, epoch: u32) -> Result<(), MoveError> {
         let (own, began, at) = (self.own_leases()?, self.host.now(), self.host.unix_seconds());
+        let revision = self.progress()?.revision;
         let primary = self.exchange(epoch, &[], true).await?;
+        self.check_not_behind(primary.revision, revision)?;
         self.reach(primary.revision).await;
+        self.check_not_parted()?;
         self.set_leases(epoch, &own, &primary.leases).await?;
         let lag = self.host.now().since(began);
         if primary.compacted > self.progress()?.compacted {
             self.compact(primary.compacted).await?;
         }
+        self.renew_witness(epoch, at).await?;
         self.commit(&[Step::Complete(at, lag)]).await
     }
 
@@ -90,32 +93,44 @@ impl<H: Host> Leader<'_, H> {
         &self,
         epoch: u32,
     ) -> Result<(Revision, BTreeMap<LeaseId, i64>), MoveError> {
-        let Primary { revision, leases, .. } = self.exchange(epoch, &[Step::Fence(true)], true).await?;
-        let own = self.progress()?;
-        match own.state.forced_at.filter(|_| revision < own.compacted && own.state.equal.is_none()) {
-            Some(forced_at) => Err(MoveError::Diverged(format!(
-                "the primary is fenced now. It has {} revisions after {forced_at} that are missing here. Save what \
-                 you need with serializable reads, and restore it from a snapshot of this cluster",
-                (revision - forced_at).max(0)
-            ))),
-            None => Ok((revision, leases)),
-        }
+        let primary = self.exchange(epoch, &[Step::Fence(true)], true).await?;
+        self.check_origin(&primary).await?;
+        Ok((primary.revision, primary.leases))
     }
 
-    /// A watch begins with the copy's last revision. If that is another one than the copy has, the
-    /// primary has lost data, and has used the number again.
-    pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
-        let view = self.host.view()?;
-        if revision <= view.compacted() {
+    /// Fails unless a primary that has come back after a forced switch is from a snapshot of this
+    /// cluster. Its revision cannot show that: a restore of its own snapshot may skip as many.
+    async fn check_origin(&self, primary: &Primary) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        let Some(forced_at) = own.state.forced_at.filter(|_| own.state.equal.is_none()) else {
             return Ok(());
+        };
+        let difference = if primary.revision < own.compacted {
+            format!(
+                "{} revisions after {forced_at} that are missing here",
+                (primary.revision - forced_at).max(0)
+            )
+        } else if primary.compacted != own.compacted {
+            format!("compacted at revision {}, and this cluster at {}", primary.compacted, own.compacted)
+        } else {
+            match self.sparingly("way back", self.prove_equality()).await {
+                Err(MoveError::Diverged(_)) => "another history than this cluster".to_owned(),
+                compared => return compared.map(drop),
+            }
+        };
+        Err(MoveError::Diverged(format!(
+            "the primary is fenced now. It has {difference}. Save what you need with serializable reads, and \
+             restore it from a snapshot of this cluster"
+        )))
+    }
+
+    /// Fences the primary of a finished move when it comes back, if it was lost at the switch.
+    pub async fn fence_lost_primary(&self) {
+        let state = self.host.progress().state;
+        let steps = vec![Step::Fence(true).to_bytes()];
+        let request = Exchange { id: state.id, epoch: state.epoch, steps, ..Exchange::default() };
+        while state.may_have_unfenced_primary() && self.source().exchange(request.clone()).await.is_err() {
+            self.host.sleep(self.host.config().unit).await;
         }
-        let own = history(&view, revision, 1)?;
-        let theirs = &changes[..changes.partition_point(|it| it.kv.mod_revision <= revision)];
-        // The store may still be writing the events of a large deletion.
-        let mut rest = own.iter();
-        if own.is_empty() || theirs.iter().all(|change| rest.any(|it| it.kv == change.kv)) {
-            return Ok(());
-        }
-        Err(MoveError::Diverged(format!("the primary has made revision {revision} a second time")))
     }
 }

@@ -1,6 +1,8 @@
 //! Rare orders of events, with one replica and a source that has only leases. Hunts reach them
 //! once in thousands of runs, and a seed loses them with any change of the timing.
 
+mod costs;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn};
@@ -18,6 +20,7 @@ use synod_storage::mvcc::{KeyChange, LeaseId, Operation, PutRequest, Revision, S
 use super::*;
 use crate::auth::AuthVersion;
 use crate::change::{Change, Envelope};
+use crate::codec::Codec as _;
 use crate::move_state::{MoveChange, Order, Step};
 use crate::node::{Done, Job, Node, Reply};
 use crate::replica::{Replica, ReplicaConfig};
@@ -29,19 +32,30 @@ const LEASE: (LeaseId, i64) = (7, 60);
 
 type Answer<T> = Result<T, MoveError>;
 
-struct Member {
+struct Member<S = Etcd> {
     replica: RefCell<Replica<MemoryKv>>,
     now: Cell<Mono>,
+    source: S,
 }
 
 impl Member {
     fn new() -> Member {
-        let replica = Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new());
-        Member { replica: replica.unwrap().into(), now: Mono::ZERO.into() }
+        Member::beside(Etcd)
     }
 
     fn following() -> Member {
-        let member = Member::new();
+        Member::following_source(Etcd)
+    }
+}
+
+impl<S: Source> Member<S> {
+    fn beside(source: S) -> Self {
+        let replica = Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new());
+        Member { replica: replica.unwrap().into(), now: Mono::ZERO.into(), source }
+    }
+
+    fn following_source(source: S) -> Self {
+        let member = Member::beside(source);
         let users = Default::default();
         member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users, is_standby: false });
         member.step(Step::Base { page: 0, changes: Vec::new() });
@@ -77,7 +91,7 @@ impl Member {
         self.progress().state.phase
     }
 
-    fn leader(&self) -> Leader<'_, Member> {
+    fn leader(&self) -> Leader<'_, Self> {
         Leader { host: self, stage: self.progress().state.stage }
     }
 
@@ -90,21 +104,23 @@ impl Member {
     }
 }
 
-impl Host for Member {
+impl<S: Source> Host for Member<S> {
     type Reader = MemorySnapshot;
-    type Source = Etcd;
+    type Source = S;
+    type Spool = Queue;
 
     fn config(&self) -> MoveConfig {
         MoveConfig {
             unit: UNIT,
             compare_every: Duration::ZERO,
             is_standby: false,
+            is_read_only: false,
             skipped_revisions: 0,
             flaw: None,
         }
     }
-    fn source(&self) -> &Etcd {
-        &Etcd
+    fn source(&self) -> &S {
+        &self.source
     }
     fn now(&self) -> Mono {
         self.now.get()
@@ -144,6 +160,9 @@ impl Host for Member {
     fn check_room(&self) -> Answer<()> {
         Ok(())
     }
+    fn spool(&self) -> Answer<Queue> {
+        Ok(Queue::default())
+    }
 }
 
 /// It takes no changes, and never says whether it has other clients.
@@ -171,8 +190,8 @@ impl Source for Etcd {
     async fn leases(&self) -> Answer<BTreeSet<LeaseId>> {
         Ok([LEASE.0].into())
     }
-    async fn lease(&self, _: LeaseId) -> Answer<Option<(i64, bool)>> {
-        Ok(Some((LEASE.1, false)))
+    async fn lease(&self, _: LeaseId) -> Answer<Option<(i64, Vec<bytes::Bytes>)>> {
+        Ok(Some((LEASE.1, Vec::new())))
     }
     async fn renew(&self, _: &[LeaseId]) -> Answer<Vec<Option<i64>>> {
         Ok(vec![Some(LEASE.1)])
@@ -200,6 +219,22 @@ impl Source for Etcd {
     }
     async fn other_clients(&self) -> Answer<Vec<String>> {
         pending().await
+    }
+}
+
+#[derive(Default)]
+struct Queue(RefCell<Vec<KeyChange>>);
+
+impl Spool for Queue {
+    async fn push(&self, changes: Vec<KeyChange>) -> Answer<()> {
+        self.0.borrow_mut().extend(changes);
+        Ok(())
+    }
+    async fn pop(&self) -> Answer<Vec<KeyChange>> {
+        Ok(self.0.take())
+    }
+    fn is_drained(&self) -> bool {
+        true
     }
 }
 
@@ -292,5 +327,39 @@ fn a_revision_that_the_primary_has_made_twice_is_noticed() {
     let mut changes = feedback::history(&member.view().unwrap(), 2, 1).unwrap();
     assert_eq!(member.leader().check_overlap(2, &changes), Ok(()));
     changes[0].kv.value = "second".into();
-    assert!(matches!(member.leader().check_overlap(2, &changes), Err(MoveError::Diverged(_))));
+    assert!(matches!(member.leader().check_overlap(2, &changes), Err(MoveError::Parted(_))));
+}
+
+#[test]
+fn a_witness_is_renewed_once_a_minute_and_shown_only_when_asked_for() {
+    let primary = Member::new();
+    let exchange = |steps: &[Step]| {
+        let request =
+            Exchange { id: 7, steps: steps.iter().map(Step::to_bytes).collect(), ..Exchange::default() };
+        let view = primary.view().unwrap();
+        request.receive(&*view, |changes| primary.propose(changes)).now_or_never().unwrap().unwrap();
+        request.answer(&*primary.view().unwrap()).unwrap().witnessed_at
+    };
+    assert_eq!(exchange(&[Step::Witness(None)]), None);
+    for (offered, kept) in [(100, 100), (159, 100), (160, 160)] {
+        assert_eq!(exchange(&[Step::Witness(Some(offered))]), None);
+        assert_eq!(exchange(&[Step::Witness(None)]), Some(kept));
+    }
+    assert_eq!(primary.replica.borrow().point().index.0, 2);
+}
+
+/// The primary of an overtaken standby is lost before its snapshot has arrived.
+#[test]
+fn a_stale_copy_leads_by_force_only_if_it_may_be_the_last_one() {
+    for (is_standby, expected) in [(true, Phase::Leading), (false, Phase::Stale)] {
+        let member = Member::new();
+        let users = Default::default();
+        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users, is_standby });
+        member.step(Step::ForceStale { skipped: 100 });
+        assert_eq!(member.phase(), Phase::Copying);
+        member.step(Step::Base { page: 0, changes: Vec::new() });
+        member.step(Step::Overtaken { compacted: 5 });
+        member.step(Step::ForceStale { skipped: 100 });
+        assert_eq!(member.phase(), expected);
+    }
 }

@@ -8,7 +8,7 @@ use synod_storage::mvcc::{LeaseId, Operation, Revision};
 use super::host::{Host, MoveError, Source as _, SourceHash, SourceStatus, propose, race};
 use super::leader::{LONG_REST_FACTOR, Leader};
 use crate::auth::auth_version_of;
-use crate::move_state::{MoveState, Step, UNKNOWN_TTL};
+use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
 /// A fence's member id has these 16 bits, 24 of the move's id, and 24 of the epoch.
 const FENCE_PREFIX: u64 = 0x5f0d;
@@ -64,7 +64,10 @@ impl<H: Host> Leader<'_, H> {
             if (first..present).contains(&id) {
                 self.source().set_fence(id, false).await?;
             } else if id != present {
-                let text = format!("etcd has an alarm for member {id:x}; `etcdctl alarm list` shows it");
+                let text = format!(
+                    "etcd has an alarm for member {id:x}; `etcdctl alarm list` shows it at the URLs of --follow, \
+                     where etcd must also be defragmented and disarmed"
+                );
                 result = Err(MoveError::Obstacle(text));
             }
         }
@@ -143,6 +146,12 @@ impl<H: Host> Leader<'_, H> {
     pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
         let epoch = self.progress()?.state.epoch;
         if self.have_users_changed().await?.unwrap_or(if_unknown) {
+            // The users of another history must not guard the last copy of this one.
+            match self.progress()?.state.phase {
+                Phase::Following if self.is_standby() => self.catch_up().await?,
+                _ => self.check_copy_is_spare().await?,
+            }
+            self.check_not_parted()?;
             let users = self.source().snapshot().await?.users;
             propose(self.host, epoch, &[Step::Users(users)]).await?;
         }
@@ -181,7 +190,8 @@ impl<H: Host> Leader<'_, H> {
         if revision > own.revision {
             return Err(MoveError::Diverged(format!("{name} has made revision {revision} by itself")));
         }
-        if is_known && compacted > own.compacted {
+        let may_be_foreign = own.state.forced_at.is_some() && own.state.equal.is_none();
+        if is_known && compacted > own.compacted && !may_be_foreign {
             self.compact(compacted).await?;
         }
         let view = self.host.view()?;

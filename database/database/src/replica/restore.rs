@@ -307,6 +307,7 @@ impl<K: Kv> Founding<K> {
             store.set_meta(META_MOVE, None);
         }
         records::inherit(&mut store)?;
+        crate::moving::witness::clear(&mut store);
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);

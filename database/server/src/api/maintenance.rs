@@ -35,6 +35,9 @@ impl<B: MemberApi> MaintenanceService<B> {
         problems.extend(self.0.backend.alarms().iter().map(describe));
         let is_fenced = self.0.backend.moves().is_some_and(MoveApi::is_fenced);
         problems.extend(is_fenced.then(|| FENCE_REPORT.to_owned()));
+        let of_move = self.0.backend.moves().and_then(MoveApi::problem);
+        problems
+            .extend(of_move.map(|problem| format!("a problem of the move (`synod move status`): {problem}")));
         let stalled = self.0.metrics.health.complaints();
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));
         let mut response = pb::FullStatusResponse::default();

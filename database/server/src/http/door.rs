@@ -67,7 +67,7 @@ impl Door {
             Scope::Grpc => false,
             Scope::Metrics => {
                 let probe = path.split('/').nth(1).unwrap_or("");
-                matches!(probe, "metrics" | "health" | "livez" | "readyz")
+                matches!(probe, "metrics" | "health" | "livez" | "readyz" | "writez")
             }
         }
     }

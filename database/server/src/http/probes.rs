@@ -1,5 +1,6 @@
 //! Health probes, version and metrics over plain HTTP, as in etcd: `/health`, `/livez`,
-//! `/readyz`, `/version`, `/metrics`.
+//! `/readyz`, `/version`, `/metrics`. `/writez` is Synod's own: it also fails at a cluster that takes
+//! no changes, so that a load balancer follows a switch to a standby.
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
@@ -19,7 +20,7 @@ use tonic::Status;
 
 use super::plain::{self, Body, PlainCall, text};
 use crate::api::{Edge, errors};
-use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi};
+use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi, MoveApi};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
 /// A check of `/livez` or `/readyz`.
@@ -36,6 +37,10 @@ enum Check {
     LinearizableRead,
     /// A learner refuses most calls, so a load balancer must send it no clients.
     NonLearner,
+    /// The cluster is no standby, and is not fenced.
+    TakesChanges,
+    /// No alarm refuses puts.
+    Space,
 }
 
 impl Check {
@@ -48,6 +53,16 @@ impl Check {
         Check::LinearizableRead,
         Check::NonLearner,
     ];
+    /// A standby's linearizable read would ask its primary, and may take long to fail.
+    const WRITABLE: &[Check] = &[
+        Check::Progress,
+        Check::TakesChanges,
+        Check::Space,
+        Check::Shards,
+        Check::DataCorruption,
+        Check::LinearizableRead,
+        Check::NonLearner,
+    ];
 
     fn name(self) -> &'static str {
         match self {
@@ -57,6 +72,8 @@ impl Check {
             Check::SerializableRead | Check::ReadOrDamage => "serializable_read",
             Check::LinearizableRead => "linearizable_read",
             Check::NonLearner => "non_learner",
+            Check::TakesChanges => "takes_changes",
+            Check::Space => "space",
         }
     }
 
@@ -89,6 +106,14 @@ impl Check {
                 Err("not supported for learner".to_owned())
             }
             Check::NonLearner => Ok(()),
+            Check::TakesChanges => match edge.backend.moves().and_then(MoveApi::refusal) {
+                Some(refusal) => Err(refusal.to_owned()),
+                None => Ok(()),
+            },
+            Check::Space if edge.backend.alarms().iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) => {
+                Err("alarm activated: NOSPACE".to_owned())
+            }
+            Check::Space => Ok(()),
         }
     }
 }
@@ -97,7 +122,7 @@ pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response
     let PlainCall { method, uri, headers } = call;
     let path = uri.path();
     let probe = path.split('/').nth(1).unwrap_or("");
-    if !matches!(probe, "health" | "livez" | "readyz" | "version" | "metrics") {
+    if !matches!(probe, "health" | "livez" | "readyz" | "writez" | "version" | "metrics") {
         return plain::not_found();
     }
     if method != Method::GET && method != Method::HEAD {
@@ -107,12 +132,15 @@ pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response
         "/health" => health(edge, uri).await,
         "/version" => plain::document("application/json", edge.backend.etcd_version().document()),
         "/metrics" => metrics(edge, headers).await,
-        _ => match path.strip_prefix("/livez") {
-            Some(rest) => checks(edge, "livez", Check::LIVE, rest, uri).await,
-            None => {
-                checks(edge, "readyz", Check::READY, path.strip_prefix("/readyz").unwrap_or(path), uri).await
-            }
-        },
+        _ => {
+            let (name, all) = match probe {
+                "livez" => ("livez", Check::LIVE),
+                "writez" => ("writez", Check::WRITABLE),
+                _ => ("readyz", Check::READY),
+            };
+            let rest = path.strip_prefix(&format!("/{name}")).unwrap_or(path);
+            checks(edge, name, all, rest, uri).await
+        }
     }
 }
 
@@ -185,7 +213,7 @@ async fn checks<B: MemberApi>(
             Err(error) => {
                 status = StatusCode::SERVICE_UNAVAILABLE;
                 report.push_str(&format!("[-]{} failed: {error}\n", check.name()));
-                if check == Check::Progress {
+                if matches!(check, Check::Progress | Check::TakesChanges) {
                     break;
                 }
             }

@@ -21,4 +21,10 @@ pub trait MoveApi: Send + Sync {
 
     /// Whether this member knows that its cluster refuses clients, because another one leads.
     fn is_fenced(&self) -> bool;
+
+    /// Why this member refuses changes in the present phase, if it does.
+    fn refusal(&self) -> Option<&'static str>;
+
+    /// What keeps this cluster and the one that it follows or feeds from being in step.
+    fn problem(&self) -> Option<String>;
 }

@@ -293,11 +293,19 @@ const FOLLOWING: &[Flag] = &[
         "The client URLs of all members of a running etcd or Synod. A new cluster copies and follows it, until `synod move switch`.",
     ),
     switch("standby", "Follow a Synod that keeps its clients, and refuse changes until `synod move switch`."),
+    switch(
+        "follow-read-only",
+        "Change nothing in that cluster: refuse changes, renewals of leases and a switch.",
+    ),
     value("follow-trusted-ca-file", "", "The CA certificates for verifying that cluster (PEM)."),
     value("follow-cert-file", "", "The client certificate for that cluster (PEM)."),
     value("follow-key-file", "", "Its private key (PEM)."),
     value("follow-user", "", "A user of that cluster with the role root."),
-    value("follow-password-file", "", "A file whose first line is that user's password."),
+    value(
+        "follow-password-file",
+        "",
+        "A file whose first line is that user's password. It is read at each login.",
+    ),
     value(
         "follow-compare-interval",
         "1h",

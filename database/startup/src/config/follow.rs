@@ -24,6 +24,7 @@ pub(crate) struct FollowConfig {
     pub login: Option<(String, PathBuf)>,
     pub compare_every: Duration,
     pub is_standby: bool,
+    pub is_read_only: bool,
 }
 
 impl Reader<'_> {
@@ -45,6 +46,7 @@ impl Reader<'_> {
         Ok(FollowConfig {
             urls,
             is_standby,
+            is_read_only: self.switch("follow-read-only")?,
             authorities: self.path("follow-trusted-ca-file"),
             certificate: pair("follow-cert-file", "follow-key-file")?.map(|(file, key)| (file.into(), key)),
             login: pair("follow-user", "follow-password-file")?,

@@ -1,5 +1,6 @@
 //! Connects a member to the etcd that its cluster follows.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,10 +8,10 @@ use futures_util::future::BoxFuture;
 use synod_cli_support::Failure;
 use synod_cli_support::input::read_file;
 use synod_client::{self as client, Endpoint, Options};
-use synod_server::engine::{Dial, FollowOptions};
+use synod_server::engine::{Dial, FollowOptions, Login};
 use tonic::transport::Channel;
 
-use crate::config::follow::FollowConfig;
+use crate::config::serve::ServeConfig;
 
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,10 +36,38 @@ impl Dial for Member {
     }
 }
 
-pub fn options(config: &FollowConfig) -> Result<FollowOptions, Failure> {
+/// Each login reads the file again, for the same reason.
+struct PasswordFile {
+    user: String,
+    path: PathBuf,
+}
+
+impl PasswordFile {
+    fn read(&self) -> Result<String, String> {
+        let read = read_file(&self.path, "a password", PASSWORD_BYTES_MAX);
+        let text = read.and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
+        let text =
+            text.map_err(|error| format!("--follow-password-file {}: {error}", self.path.display()))?;
+        Ok(text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default().to_owned())
+    }
+}
+
+impl Login for PasswordFile {
+    fn name(&self) -> &str {
+        &self.user
+    }
+
+    fn password(&self) -> Option<String> {
+        self.read().inspect_err(|error| tracing::warn!("{error}")).ok()
+    }
+}
+
+pub fn options(serve: &ServeConfig) -> Result<FollowOptions, Failure> {
+    let config = &serve.follow;
     let mut options = FollowOptions {
         compare_every: config.compare_every,
         is_standby: config.is_standby,
+        is_read_only: config.is_read_only,
         ..FollowOptions::default()
     };
     for url in &config.urls {
@@ -49,12 +78,24 @@ pub fn options(config: &FollowConfig) -> Result<FollowOptions, Failure> {
         options.members.push(Arc::new(Member(member)));
     }
     if let Some((user, path)) = config.login.as_ref().filter(|_| !config.urls.is_empty()) {
-        let read = read_file(path, "a password", PASSWORD_BYTES_MAX);
-        let text = read.and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
-        let text = text
-            .map_err(|error| Failure::usage(format!("--follow-password-file {}: {error}", path.display())))?;
-        let password = text.trim_start_matches('\u{feff}').lines().next().unwrap_or_default();
-        options.login = Some((user.clone(), password.to_owned()));
+        let login = PasswordFile { user: user.clone(), path: path.clone() };
+        login.read().map_err(Failure::usage)?;
+        options.login = Some(Arc::new(login));
+    }
+    if lends_certificate(serve) {
+        tracing::warn!(
+            "clients need no certificate here, but their requests reach etcd with that of --follow-cert-file. \
+             Demand certificates with --client-cert-auth and https URLs, or give --follow-read-only for a trial"
+        );
     }
     Ok(options)
+}
+
+/// Whether clients without a certificate can change a source that demands one.
+fn lends_certificate(serve: &ServeConfig) -> bool {
+    let follow = &serve.follow;
+    let demands_certificates = serve.client_tls.as_ref().is_some_and(|tls| tls.require_certificate)
+        && serve.client_listen_urls().all(|url| url.is_tls);
+    let passes_changes_on = !follow.urls.is_empty() && !follow.is_standby && !follow.is_read_only;
+    passes_changes_on && follow.certificate.is_some() && !demands_certificates
 }

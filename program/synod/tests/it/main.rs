@@ -18,6 +18,7 @@ mod kdc;
 mod last_copy;
 mod log;
 mod lost_data;
+mod lost_source;
 mod machine;
 mod manual;
 mod moving;

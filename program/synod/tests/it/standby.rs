@@ -6,25 +6,41 @@ use synod_test_support::manual::assert_shown;
 use crate::machine::{Machine, Member, PLAIN, serve, wait_for};
 
 const PAGE: &str = "docs/operate/standby.md";
-const THERE: &str = "synod --endpoints 127.0.0.1:$CLIENT2 --command-timeout 60s";
+pub const THERE: &str = "synod --endpoints 127.0.0.1:$CLIENT2 --command-timeout 60s";
 const FENCED: &str = "this cluster is fenced";
 
-fn start_standby(machine: &Machine) -> Member {
+pub fn start_follower(machine: &Machine, flags: &str) -> Member {
     let peer = "http://127.0.0.1:$PEER2";
-    let flags = format!("--initial-advertise-peer-urls {peer} --follow {PLAIN} --standby");
+    let flags = format!("--initial-advertise-peer-urls {peer} --follow {PLAIN} {flags}");
     machine.start(&serve("b", "http://127.0.0.1:$CLIENT2", peer, &flags))
 }
 
+pub fn start_standby(machine: &Machine) -> Member {
+    start_follower(machine, "--standby")
+}
+
+/// Restores the primary from a snapshot into the directory `new`, with its usual flags.
+fn restore_primary(machine: &Machine, file: &str, flags: &str) -> Member {
+    let peer =
+        "--initial-advertise-peer-urls http://127.0.0.1:$PEER --initial-cluster a=http://127.0.0.1:$PEER";
+    machine.ok(&format!("synod snapshot restore {file} --name a --data-dir new {peer} {flags}"));
+    machine.serve("", "--data-dir new")
+}
+
+fn takes_changes(machine: &Machine, port: &str) -> bool {
+    machine.http(port, "GET /writez", "").contains(" 200 ")
+}
+
 /// Waits until the output of a command has these words, and returns its exit code.
-fn wait_for_output(machine: &Machine, command: &str, words: &str) -> i32 {
+pub fn wait_for_output(machine: &Machine, command: &str, words: &str) -> i32 {
     wait_for(|| match machine.run(command) {
         (code, output, _) if output.contains(words) => Ok(code),
         found => Err(format!("expected {words:?} from {command}, found {found:?}")),
     })
 }
 
-fn wait_until_in_step(machine: &Machine) {
-    wait_for(|| match machine.run(&format!("{THERE} move status")) {
+pub fn wait_until_in_step(machine: &Machine) {
+    wait_for(|| match machine.run(&format!("{THERE} move status --skip-clients")) {
         (0, output, _) if output.contains(" is 0 revisions behind") => Ok(()),
         found => Err(format!("{found:?}")),
     });
@@ -52,8 +68,12 @@ fn a_switch_and_a_return_lose_nothing() {
     machine.fails(&format!("{THERE} move switch --force"), 1, "the primary answers");
     machine.ok(&format!("{}; synod put a 2", txn("synod")));
     assert_eq!(machine.ok(&format!("{THERE} get a")), "a\n2\n");
+    machine.fails(&format!("{THERE} move switch --force --dry-run"), 1, "the primary answers");
+    assert!(machine.ok(&format!("{THERE} move switch --dry-run")).contains("nothing was switched"));
+    assert!(takes_changes(&machine, "CLIENT") && !takes_changes(&machine, "CLIENT2"));
 
     assert!(machine.ok(&format!("{THERE} move switch")).contains("the standby leads"));
+    assert!(!takes_changes(&machine, "CLIENT") && takes_changes(&machine, "CLIENT2"));
     primary.stop();
     let _primary = machine.serve("", "");
     for refused in [
@@ -111,12 +131,8 @@ fn a_forced_switch_leaves_no_client_with_revisions_that_are_gone() {
     machine.fails(&format!("{THERE} move back"), 1, "missing here");
 
     drop(primary);
-    let peer =
-        "--initial-advertise-peer-urls http://127.0.0.1:$PEER --initial-cluster a=http://127.0.0.1:$PEER";
-    machine.ok(&format!(
-        "{THERE} snapshot save file; synod snapshot restore file --name a --data-dir new {peer}"
-    ));
-    let _primary = machine.serve("", "--data-dir new");
+    machine.ok(&format!("{THERE} snapshot save file"));
+    let _primary = restore_primary(&machine, "file", "");
     machine.ok(&format!("{THERE} put b 2"));
     wait_until_in_step(&machine);
     machine.ok(&format!("{THERE} move back"));
@@ -132,6 +148,8 @@ fn a_primary_that_leads_by_force_stops_its_standby() {
     wait_until_in_step(&machine);
     machine.ok(&format!("{THERE} move switch"));
     machine.fails(&format!("{THERE} move back --force"), 64, "give the --endpoints of that one");
+    machine.fails("synod move back --force", 1, "the standby still runs");
+    machine.ok(&format!("{THERE} get a"));
     drop(standby);
     assert!(machine.ok("synod move back --force").contains("changes after revision 2 may be missing"));
     machine.fails("synod get a --rev 2", 1, "compacted");
@@ -140,4 +158,63 @@ fn a_primary_that_leads_by_force_stops_its_standby() {
     wait_for_output(&machine, &format!("{THERE} move status"), "fenced: another cluster leads");
     machine.fails(&format!("{THERE} put a 3"), 1, FENCED);
     assert_eq!(machine.ok("synod get a"), "a\n2\n");
+}
+
+// Guarantee (cluster): After a forced switch and a forced finish, the primary is still fenced when it
+// comes back.
+#[test]
+fn a_finished_move_fences_the_lost_primary() {
+    let machine = Machine::new();
+    let primary = machine.serve("", "");
+    machine.ok("synod put a 1");
+    let standby = start_standby(&machine);
+    wait_until_in_step(&machine);
+    drop(primary);
+    machine.ok(&format!("{THERE} move switch --force"));
+    assert!(machine.ok(&format!("{THERE} move finish --force")).contains("may not be fenced"));
+    drop(standby);
+    let _standby = start_standby(&machine);
+    let _primary = machine.serve("", "");
+    wait_for_output(&machine, "synod status", "a fence");
+    machine.fails("synod put a 2", 1, FENCED);
+    assert!(machine.ok(&format!("{THERE} status")).contains("Healthy"));
+}
+
+// Guarantee (cluster): A standby that leads by force feeds only a primary that has its history.
+#[test]
+fn a_primary_from_its_own_snapshot_is_fenced_but_not_fed() {
+    let machine = Machine::new();
+    let primary = machine.serve("", "");
+    machine.ok("synod put a 1");
+    let standby = start_standby(&machine);
+    wait_until_in_step(&machine);
+    drop(standby);
+    machine.ok("synod put a 2; synod snapshot save own");
+    drop(primary);
+    let _standby = start_standby(&machine);
+    wait_for_output(&machine, &format!("{THERE} get a --consistency s"), "1");
+    machine.ok(&format!("{THERE} move switch --force; for n in 1 2 3; do {THERE} put b $n; done"));
+    // It gets the revision at which the standby has begun to lead.
+    let _primary = restore_primary(&machine, "own", "--bump-revision 999999999 --mark-compacted");
+    wait_for_output(&machine, &format!("{THERE} move status"), "the primary is fenced now");
+    assert_eq!(machine.ok("synod get --prefix '' --consistency s"), "a\n2\n");
+}
+
+// Guarantee (cluster): A client never sees the term fall under one cluster id.
+#[test]
+fn the_term_of_a_restored_primary_comes_with_its_id() {
+    let machine = Machine::new();
+    (0..4).for_each(|_| machine.serve("", "").stop());
+    let primary = machine.serve("", "");
+    machine.ok("synod put a 1");
+    let _standby = start_standby(&machine);
+    wait_until_in_step(&machine);
+    drop(primary);
+    machine.ok(&format!("{THERE} move switch --force; {THERE} snapshot save file"));
+    let _primary = restore_primary(&machine, "file", "");
+    wait_until_in_step(&machine);
+    let header = "put b 1 -w fields | grep -e ClusterID -e RaftTerm";
+    let before = machine.ok(&format!("{THERE} {header}"));
+    machine.ok(&format!("{THERE} move back"));
+    assert_eq!(machine.ok(&format!("synod {header}")), before);
 }

@@ -199,7 +199,9 @@ impl Consensus {
         let last = self.raft.last_index();
         let commands = self.raft.log().range(self.applied.min(last), last).filter_map(command_of);
         commands
-            .filter(|bytes| matches!(Envelope::peek_level(bytes), Level::MOVE | Level::FENCES))
+            .filter(|bytes| {
+                matches!(Envelope::peek_level(bytes), Level::MOVE | Level::FENCES | Level::WITNESSES)
+            })
             .filter_map(|bytes| Envelope::decode(bytes.clone()))
             .any(|envelope| matches!(envelope.change, Change::Move(change) if change.enters_phase()))
     }
@@ -261,7 +263,7 @@ impl Consensus {
             let counts = match level {
                 _ if fx.peers.is_connected(*member) => true,
                 Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
-                Level::TICKETS | Level::TIMES | Level::FENCES | Level::INTENTS => {
+                Level::TICKETS | Level::TIMES | Level::FENCES | Level::INTENTS | Level::WITNESSES => {
                     fx.peers.reads_less(*member, level)
                 }
                 _ => true,

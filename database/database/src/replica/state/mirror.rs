@@ -16,6 +16,7 @@ use crate::change::{Change, Envelope};
 use crate::codec::Codec;
 use crate::decided::leases_of;
 use crate::move_state::{Fence, GUESSED_TTL, META_MOVE, MoveChange, MoveState, Phase, Step, UNKNOWN_TTL};
+use crate::moving::witness;
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::Batch;
 
@@ -61,6 +62,11 @@ impl<K: Kv> State<K> {
             Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
             Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
             Step::Fence(true) if self.map.is_divided() => OUTDATED,
+            &Step::Witness(Some(at)) => {
+                let standby = change.standby.expect("only a standby's witness is accepted");
+                expect_engine(witness::leave(&mut self.store, standby, at));
+                Reply::Completed
+            }
             Step::Base { page, changes } => self.add_base(*page, changes)?,
             Step::Mirror { revision, operation } => self.mirror(*revision, operation, batch)?,
             _ => self.change_records(change.clone(), batch),
@@ -151,11 +157,16 @@ impl<K: Kv> State<K> {
                 (moving.next_page, moving.marks) = (Some(0), Vec::new());
                 moving.enter(Phase::Copying, revision, "");
             }
-            Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
+            Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) | Step::Witness(_) => {}
             Step::Leases(leases) => leases.into_iter().for_each(|(id, ttl)| self.set_lease(id, ttl, batch)),
             // Patroni fails if the term of a cluster goes down.
             Step::Identify { cluster_id, term } => {
                 (moving.cluster_id, moving.term) = (cluster_id, term.max(moving.term))
+            }
+            Step::Replace { cluster_id, term } => {
+                let least = if cluster_id == moving.cluster_id { moving.term } else { 0 };
+                moving.cluster_id = cluster_id;
+                moving.term = term.max(least);
             }
             Step::Equal { revision, at } => moving.equal = Some((revision, at)),
             Step::Unequal => moving.equal = None,
@@ -175,7 +186,7 @@ impl<K: Kv> State<K> {
             Step::Fence(is_raised) => {
                 moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
             }
-            Step::Force { skipped } => {
+            Step::Force { skipped } | Step::ForceStale { skipped } => {
                 if let Err(error) = self.store.bump_revision(skipped) {
                     return Reply::Applied { revision, outcome: Err(error) };
                 }

@@ -16,7 +16,7 @@ use synod_storage::mvcc::StoreError;
 
 use super::{MemberHandle, fold};
 use crate::engine::background;
-use crate::engine::source::Etcd;
+use crate::engine::source::{Etcd, FileSpool};
 use crate::member_api::Consistency;
 
 pub struct MoveHost<'h>(pub &'h MemberHandle);
@@ -24,12 +24,14 @@ pub struct MoveHost<'h>(pub &'h MemberHandle);
 impl Host for MoveHost<'_> {
     type Reader = <synod_datadir::Engine as Kv>::Snapshot;
     type Source = Etcd;
+    type Spool = FileSpool;
 
     fn config(&self) -> MoveConfig {
         MoveConfig {
             unit: self.0.config.election,
             compare_every: self.source().options().compare_every,
             is_standby: self.source().options().is_standby,
+            is_read_only: self.source().options().is_read_only,
             skipped_revisions: REVISION_GAP,
             flaw: None,
         }
@@ -102,6 +104,10 @@ impl Host for MoveHost<'_> {
         };
         let compared = background::run("synod-hash", compare).await.ok().flatten();
         compared.ok_or_else(|| failed("its thread has failed".to_owned()))?
+    }
+
+    fn spool(&self) -> Result<FileSpool, MoveError> {
+        FileSpool::create(&self.0.config.data_dir)
     }
 
     fn is_disk_full(&self) -> bool {

@@ -11,9 +11,11 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod_database::auth::{AuthError, Rights};
 use synod_database::move_state::{MoveState, Order, Phase};
-use synod_database::moving::{Exchange, Executed, Host as _, MoveError, Primary, Source as _, front};
+use synod_database::moving::{
+    Exchange, Executed, FENCED, Host as _, MoveError, Primary, Progress, REHEARSAL, Source as _, front,
+};
 use synod_datadir::StoreView;
-use synod_storage::mvcc::{LeaseId, Operation, check_operation};
+use synod_storage::mvcc::{LeaseId, Operation, Revision, check_operation};
 use tonic::Code;
 
 use super::{MemberHandle, MoveHost};
@@ -36,6 +38,7 @@ impl MemberHandle {
             if self.is_restricted() {
                 // A permission may just have been granted or revoked.
                 self.wait_for(Consistency::Linearizable).await?;
+                front::await_users(&MoveHost(self)).await?;
             }
             let mut attached = BTreeMap::new();
             for id in self.permit_change(&operation, &attached)? {
@@ -139,7 +142,10 @@ impl MemberHandle {
     }
 
     pub(super) fn renew_in_move(&self, id: LeaseId) -> Answer<'_, Option<i64>> {
-        let at_source = move |_| async move { Ok(Ok(self.source().renew(&[id]).await?[0])) };
+        let at_source = move |_| async move {
+            front::check_may_write(&MoveHost(self))?;
+            Ok(Ok(self.source().renew(&[id]).await?[0]))
+        };
         Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.renew_here(id)).await? })
     }
 
@@ -170,19 +176,35 @@ impl MemberHandle {
     pub(crate) async fn measure_lag(&self) {
         let (shared, before) = (&self.shared, self.shared.store.revision());
         if shared.moving.is_active() {
-            let lag = self.source().revision().await.map(|theirs| match shared.moving.phase().at_rest() {
-                Phase::Leading => (before - theirs).max(0),
-                _ => (theirs - shared.store.revision()).max(0),
-            });
+            let theirs = self.source().revision().await.map_err(|error| error.to_string());
+            let lag = match theirs {
+                Ok(theirs) if shared.moving.phase().at_rest() == Phase::Leading => {
+                    self.check_not_ahead(theirs).await.map(|()| (before - theirs).max(0))
+                }
+                theirs => theirs.map(|theirs| (theirs - shared.store.revision()).max(0)),
+            };
             shared.metrics.move_lag.set(*lag.as_ref().unwrap_or(&-1));
-            drop(shared.moving.lag.send_replace(lag.map_err(|error| error.to_string())));
+            drop(shared.moving.lag.send_replace(Some(lag)));
         }
+    }
+
+    /// Fails if the source has a revision that this cluster, which leads, has not made.
+    async fn check_not_ahead(&self, theirs: Revision) -> Result<(), String> {
+        // This member may only be behind its leader.
+        if theirs > self.shared.store.revision() {
+            self.wait_for(Consistency::Linearizable).await.map_err(|error| error.to_string())?;
+        }
+        let Progress { state, revision, .. } = MoveHost(self).progress();
+        if theirs > revision && state.phase == Phase::Leading {
+            return Err(format!("{} has made revision {theirs} by itself", state.source_name()));
+        }
+        Ok(())
     }
 
     /// `None` if there has never been a move.
     pub(super) fn describe_move(&self) -> Option<Value> {
         let (moving, host) = (&self.shared.moving, MoveHost(self));
-        let (state, lag) = (host.progress().state, moving.is_active().then(|| moving.lag.borrow().clone()));
+        let (state, lag) = (host.progress().state, moving.is_active().then(|| moving.last_lag()));
         let phase = match state.phase {
             _ if state.is_fenced() => "fenced".to_owned(),
             Phase::Idle | Phase::Finished if state.was_fenced() => "primary".to_owned(),
@@ -218,11 +240,15 @@ impl MoveApi for MemberHandle {
                 obstacle("this cluster follows no etcd, and is no standby. Ask the cluster that has --follow")
             })?;
             if let Some(OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients }) = order {
-                let to = [Phase::Leading, Phase::Following, Phase::Finished]
-                    .into_iter()
-                    .find(|it| it.to_string() == phase);
-                let to = to.ok_or_else(|| obstacle("expected the phase leading, following or finished"))?;
-                front::order(&MoveHost(self), Order { to, is_forced, ignores_clients }).await?;
+                let order = |to| Order { to, is_forced, ignores_clients };
+                let phases = [Phase::Leading, Phase::Following, Phase::Finished];
+                match phases.into_iter().find(|it| it.to_string() == phase) {
+                    Some(to) => front::order(&MoveHost(self), order(to)).await?,
+                    None if phase == REHEARSAL => {
+                        front::rehearse_switch(&MoveHost(self), order(Phase::Leading)).await?
+                    }
+                    None => return Err(obstacle("expected the phase leading, following or finished").into()),
+                }
             }
             let with_clients = with_clients && self.shared.moving.is_active() && !self.source().is_standby();
             let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
@@ -247,6 +273,21 @@ impl MoveApi for MemberHandle {
     fn is_fenced(&self) -> bool {
         self.shared.moving.is_fenced()
     }
+
+    fn refusal(&self) -> Option<&'static str> {
+        let moving = &self.shared.moving;
+        let follows = moving.is_active() && (moving.phase().source_leads() || moving.phase() == Phase::Idle);
+        match follows {
+            _ if moving.is_fenced() => Some(FENCED),
+            true if self.source().is_standby() => Some(front::STANDBY),
+            true if self.source().options().is_read_only => Some(front::READ_ONLY),
+            _ => None,
+        }
+    }
+
+    fn problem(&self) -> Option<String> {
+        self.shared.moving.problem()
+    }
 }
 
 impl From<MoveError> for RequestError {
@@ -256,8 +297,10 @@ impl From<MoveError> for RequestError {
             MoveError::Store(error) => error.into(),
             MoveError::Denied(error) => error.into(),
             MoveError::Rejected(code, text) => RequestError::Status(code, text),
-            MoveError::Obstacle(_) | MoveError::Diverged(_) => own(Code::FailedPrecondition),
-            MoveError::NotSent(_) => own(Code::Unavailable),
+            MoveError::Obstacle(_) | MoveError::Diverged(_) | MoveError::Parted(_) => {
+                own(Code::FailedPrecondition)
+            }
+            MoveError::NotSent(_) | MoveError::LoginRefused(_) => own(Code::Unavailable),
             // Clients know this text, and that the outcome is open.
             _ => {
                 tracing::debug!(%error, "a request has failed during the move");

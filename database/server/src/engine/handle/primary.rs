@@ -1,5 +1,6 @@
 //! Answers a standby, and refuses clients while that has fenced this cluster.
 
+use synod_database::move_state::Phase;
 use synod_database::moving::{Exchange, FENCED, Host as _, MoveError, Primary};
 use synod_database::node::Refusal;
 use tonic::Code;
@@ -29,6 +30,12 @@ impl MemberHandle {
 
     pub(super) async fn answer_standby(&self, request: Exchange) -> Result<Primary, RequestError> {
         self.shared.alarms.check_read()?;
+        if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
+            // A new standby at a lost primary's address must not get the fence of that one.
+            return Err(
+                MoveError::Obstacle("the primary is about to follow another cluster".to_owned()).into()
+            );
+        }
         let (host, view) = (MoveHost(self), self.view(Consistency::Linearizable).await?);
         request.receive(&*view, |changes| host.propose(changes)).await.map_err(|error| match error {
             MoveError::Unavailable(_) | MoveError::Outdated => {

@@ -39,18 +39,29 @@ pub trait Dial: fmt::Debug + Send + Sync {
     fn metrics(&self) -> BoxFuture<'_, Result<String, String>>;
 }
 
+/// A user of the source with the role root.
+#[doc(hidden)]
+pub trait Login: Send + Sync {
+    /// Its name.
+    fn name(&self) -> &str;
+    /// Its present password, unless that cannot be read.
+    fn password(&self) -> Option<String>;
+}
+
 /// How to reach the source.
 #[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct FollowOptions {
     /// Its members.
     pub members: Vec<Arc<dyn Dial>>,
-    /// The name and the password of a user with the role root.
-    pub login: Option<(String, String)>,
+    /// The user as whom this cluster logs in.
+    pub login: Option<Arc<dyn Login>>,
     /// The time between two comparisons of hashes.
     pub compare_every: Duration,
     /// Whether a new cluster becomes a standby of the source.
     pub is_standby: bool,
+    /// Whether this member refuses whatever would change the source.
+    pub is_read_only: bool,
 }
 
 impl fmt::Debug for FollowOptions {
@@ -88,27 +99,46 @@ pub struct Connection {
 
 impl Connection {
     async fn open(member: Arc<dyn Dial>, all: &Connections) -> Result<Connection, MoveError> {
-        let channel = member.connect().await.map_err(MoveError::NotSent)?;
+        let channel = member.connect().await.map_err(error_of_dial)?;
         let fields = Fields { version: all.version.parse().expect("it is ASCII"), token: None };
         let mut connection = Connection { member, status: Default::default(), channel, fields };
-        if let Some((name, password)) = all.options.login.clone() {
-            match AuthClient::new(connection.transport())
-                .authenticate(pb::AuthenticateRequest { name, password })
-                .await
-            {
-                Err(status) if status.message() == errors::AUTH_NOT_ENABLED.text => {}
-                response => {
-                    connection.fields.token = response.map_err(error_of)?.into_inner().token.parse().ok()
-                }
-            }
+        if let Some(login) = &all.options.login {
+            connection.log_in(&**login, all).await?;
         }
         let status = FullMaintenanceClient::new(connection.transport()).status(pb::StatusRequest {}).await;
-        connection.status = status.map_err(error_of)?.into_inner();
+        // With TLS 1.3, the refusal of a client's certificate is the answer to its first request.
+        connection.status = status.map_err(error_of_first_call)?.into_inner();
         if connection.status.is_learner {
             Err(MoveError::NotSent("it is a learner".to_owned()))
         } else {
             Ok(connection)
         }
+    }
+
+    /// Tries the password in the file, and then the last one that was accepted. So the operator can
+    /// change the file and the user in either order.
+    async fn log_in(&mut self, login: &dyn Login, all: &Connections) -> Result<(), MoveError> {
+        let accepted = || all.accepted_password.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut passwords = Vec::from_iter(login.password().into_iter().chain(accepted().clone()));
+        passwords.dedup();
+        let mut refusal = MoveError::LoginRefused("--follow-password-file cannot be read".to_owned());
+        for password in passwords {
+            let request =
+                pb::AuthenticateRequest { name: login.name().to_owned(), password: password.clone() };
+            match AuthClient::new(self.transport()).authenticate(request).await {
+                Err(status) if status.message() == errors::AUTH_NOT_ENABLED.text => {}
+                Err(status) if status.message() == errors::AUTH_FAILED.text => {
+                    refusal = error_of(status);
+                    continue;
+                }
+                response => {
+                    self.fields.token = response.map_err(error_of_first_call)?.into_inner().token.parse().ok()
+                }
+            }
+            *accepted() = Some(password);
+            return Ok(());
+        }
+        Err(refusal)
     }
 
     pub fn transport(&self) -> Transport {
@@ -142,6 +172,7 @@ pub struct Connections {
     pub version: String,
     /// The id that the source must have; 0 before the first copy.
     pub cluster_id: AtomicU64,
+    accepted_password: Mutex<Option<String>>,
     shared: Mutex<Option<Arc<Connection>>>,
     /// The end and the error of the last failed attempt. It is locked during an attempt.
     opening: tokio::sync::Mutex<Option<(Instant, MoveError)>>,
@@ -156,6 +187,7 @@ impl Connections {
             patience: config.election * PATIENCE_UNITS,
             version,
             cluster_id,
+            accepted_password: Mutex::default(),
             shared,
             opening,
         }
@@ -166,7 +198,7 @@ impl Connections {
         let mut attempts = FuturesUnordered::new();
         for member in self.options.members.iter().cloned() {
             let (name, attempt) = (member.name().to_owned(), Connection::open(member, self));
-            attempts.push(async move { attempt.await.map_err(|error| format!("{name}: {error}")) });
+            attempts.push(async move { attempt.await.map_err(|error| (name, error)) });
         }
         if attempts.is_empty() {
             return Err(MoveError::Obstacle(
@@ -174,9 +206,13 @@ impl Connections {
             ));
         }
         let (mut deadline, mut best, mut failures) = (Instant::now() + self.patience, None, Vec::new());
+        let mut is_login_refused = false;
         while let Ok(Some(attempt)) = timeout_at(deadline, attempts.next()).await {
             match attempt {
-                Err(failure) => failures.push(failure),
+                Err((name, error)) => {
+                    is_login_refused |= matches!(error, MoveError::LoginRefused(_));
+                    failures.push(format!("{name}: {error}"));
+                }
                 Ok(found) if self.check(&found).is_err() => best = best.or(Some(found)),
                 Ok(found) if (found.status.leader == found.header().member_id) == to_leader => {
                     return Ok(found.into());
@@ -189,7 +225,8 @@ impl Connections {
         failures.sort();
         failures.extend((!attempts.is_empty()).then(|| format!("no answer within {:?}", self.patience)));
         best.map(Arc::new).ok_or_else(|| {
-            MoveError::NotSent(format!("no member of the source serves: {}", failures.join("; ")))
+            let text = format!("no member of the source serves: {}", failures.join("; "));
+            if is_login_refused { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) }
         })
     }
 
@@ -250,7 +287,9 @@ impl Connections {
         let late = |_| MoveError::Unavailable(format!("no answer within {limit:?}"));
         let mut result =
             timeout(limit, answer).await.map_err(late).and_then(|answer| answer.map_err(error_of));
-        if let Err(MoveError::NotSent(text) | MoveError::Unavailable(text)) = &mut result {
+        if let Err(MoveError::NotSent(text) | MoveError::LoginRefused(text) | MoveError::Unavailable(text)) =
+            &mut result
+        {
             *text = format!("{}: {text}", connection.member.name());
             self.forget(connection);
         }
@@ -270,12 +309,30 @@ impl Connections {
     }
 }
 
+/// Only a server that runs can refuse a certificate, or show one that is refused.
+fn error_of_dial(text: String) -> MoveError {
+    if is_about_certificate(&text) { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) }
+}
+
+fn error_of_first_call(status: Status) -> MoveError {
+    match error_of(status) {
+        MoveError::NotSent(text) | MoveError::Unavailable(text) => error_of_dial(text),
+        error => error,
+    }
+}
+
+/// The errors of TLS reach this module only as text.
+fn is_about_certificate(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    text.contains("certificate") || text.contains("unknownca")
+}
+
 pub fn error_of(status: Status) -> MoveError {
     let causes: Vec<_> = std::iter::successors(status.source(), |error| (*error).source()).collect();
     let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
     let is_any = |known: &[errors::ApiError]| known.iter().any(|error| error.text == text);
     if is_any(&[errors::USER_EMPTY, errors::PERMISSION_DENIED, errors::AUTH_FAILED]) {
-        MoveError::NotSent(format!(
+        MoveError::LoginRefused(format!(
             "{text}; --follow-user or --follow-cert-file must name a user with the role root"
         ))
     } else if is_any(&[errors::NO_LEADER, errors::INVALID_AUTH_TOKEN, errors::AUTH_OLD_REVISION])

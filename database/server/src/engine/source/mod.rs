@@ -4,7 +4,9 @@
 mod clients;
 mod connection;
 mod convert;
+mod counting;
 mod snapshot;
+mod spool;
 mod watches;
 
 use std::collections::BTreeSet;
@@ -12,6 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use synod_api::etcdserverpb as pb;
@@ -36,7 +39,8 @@ use synod_storage::mvcc::{
 use tonic::Code;
 
 use self::connection::{Connection, Connections};
-pub use self::connection::{Dial, FollowOptions};
+pub use self::connection::{Dial, FollowOptions, Login};
+pub use self::spool::FileSpool;
 pub use self::watches::pass_on;
 use crate::api::errors;
 use crate::member_api::{LeaseTimeToLive, Read};
@@ -98,7 +102,10 @@ impl Etcd {
 
     pub fn follow(&self, state: &MoveState, is_guarded: bool) {
         self.is_guarded.store(is_guarded, Ordering::Relaxed);
-        self.connections.cluster_id.store(state.cluster_id, Ordering::Relaxed);
+        if self.connections.cluster_id.swap(state.cluster_id, Ordering::Relaxed) != state.cluster_id {
+            // The term of the former source means nothing under the new id.
+            self.seen.1.store(0, Ordering::Relaxed);
+        }
         self.own_watches.store(state.phase.source_leads().into(), Ordering::Relaxed);
         if state.phase != Phase::Idle {
             self.standby.0.store(state.is_standby, Ordering::Relaxed);
@@ -257,7 +264,9 @@ impl Source for Etcd {
     async fn revision(&self) -> Result<Revision, MoveError> {
         match self.revision_at(&self.connections.shared().await?).await {
             // The connection or its token may have ended while it was not used.
-            Err(MoveError::NotSent(_)) => self.revision_at(&self.connections.shared().await?).await,
+            Err(MoveError::NotSent(_) | MoveError::LoginRefused(_)) => {
+                self.revision_at(&self.connections.shared().await?).await
+            }
             result => result,
         }
     }
@@ -335,8 +344,8 @@ impl Source for Etcd {
         Ok(found.leases.into_iter().map(|lease| lease.id).collect())
     }
 
-    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, bool)>, MoveError> {
-        Ok(self.time_to_live(id, true).await?.map(|lease| (lease.granted_seconds, !lease.keys.is_empty())))
+    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, Vec<Bytes>)>, MoveError> {
+        Ok(self.time_to_live(id, true).await?.map(|lease| (lease.granted_seconds, lease.keys)))
     }
 
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
@@ -414,7 +423,7 @@ impl Source for Etcd {
 
     async fn watch(&self, from: Revision) -> Result<Self::Watch, MoveError> {
         let connection = self.current_member().await?;
-        let feed = watches::Feed::open(connection.separate().await?, from);
+        let feed = watches::Feed::open(connection.separate().await?, from, self.is_standby());
         self.connections.answer(&connection, self.connections.patience, feed).await
     }
 

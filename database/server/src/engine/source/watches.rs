@@ -1,6 +1,7 @@
 //! Watches at the source: the one of the feed, and those of clients while there is no copy.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
@@ -15,6 +16,7 @@ use tonic::{Status, Streaming};
 
 use super::connection::{Connection, Transport, error_of};
 use super::convert;
+use super::counting::Counting;
 use crate::member_api::{WatchControl, WatchControls, WatchEnd, WatchOutput, WatchStream};
 
 /// The source's responses with events that wait for a client. Each may have 1,000 revisions.
@@ -27,20 +29,29 @@ pub struct Feed {
     responses: Streaming<pb::WatchResponse>,
     /// The beginning of a revision whose end is in the next fragment.
     incomplete: Vec<KeyChange>,
+    received: Arc<AtomicU64>,
     /// The connection stays open for as long as the stream of requests does.
     _requests: mpsc::Sender<pb::WatchRequest>,
 }
 
 impl Feed {
-    pub async fn open(transport: Transport, start_revision: Revision) -> Result<Feed, Status> {
+    /// Do not ask etcd for `fragment`s. It measures a fragment again for each event that it adds,
+    /// so that one large deletion takes it more than ten seconds.
+    pub async fn open(
+        transport: Transport,
+        start_revision: Revision,
+        fragment: bool,
+    ) -> Result<Feed, Status> {
         let (key, range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
         let create =
-            pb::WatchCreateRequest { key, range_end, start_revision, fragment: true, ..Default::default() };
+            pb::WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
         let (_requests, mut later) = mpsc::channel(1);
         let first = stream::iter([request(RequestUnion::CreateRequest(create))]);
-        let responses =
-            client(transport).watch(first.chain(stream::poll_fn(move |cx| later.poll_recv(cx)))).await?;
-        Ok(Feed { responses: responses.into_inner(), incomplete: Vec::new(), _requests })
+        let received = Arc::default();
+        let counting = Counting { transport, received: Arc::clone(&received) };
+        let mut client = WatchClient::new(counting).max_decoding_message_size(usize::MAX);
+        let responses = client.watch(first.chain(stream::poll_fn(move |cx| later.poll_recv(cx)))).await?;
+        Ok(Feed { responses: responses.into_inner(), incomplete: Vec::new(), received, _requests })
     }
 }
 
@@ -71,6 +82,10 @@ impl Changes for Feed {
                 return Ok(changes.drain(..complete).collect());
             }
         }
+    }
+
+    fn received_bytes(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
     }
 }
 

@@ -27,7 +27,8 @@ pub struct Moving {
     /// See [`Host::current_at`](synod_database::moving::Host::current_at).
     pub current_at: watch::Sender<Option<Mono>>,
     /// The revisions that one cluster was last behind the other, or why that is not known.
-    pub lag: watch::Sender<Result<i64, String>>,
+    /// It is `None` until the source has been asked.
+    pub lag: watch::Sender<Option<Result<i64, String>>>,
 }
 
 impl Moving {
@@ -40,7 +41,7 @@ impl Moving {
             source: Etcd::new(options, config),
             began: Instant::now(),
             current_at: watch::Sender::default(),
-            lag: watch::Sender::new(Err("the source was not asked yet".to_owned())),
+            lag: watch::Sender::default(),
         }
     }
 
@@ -61,6 +62,20 @@ impl Moving {
     /// Whether this member's keys are not those that its clients expect.
     pub fn lacks_copy(&self) -> bool {
         self.is_active() && matches!(self.phase(), Phase::Idle | Phase::Copying | Phase::Stale)
+    }
+
+    pub fn last_lag(&self) -> Result<i64, String> {
+        self.lag.borrow().clone().unwrap_or_else(|| Err("the source was not asked yet".to_owned()))
+    }
+
+    /// The first thing that keeps this cluster and its source from being in step.
+    pub fn problem(&self) -> Option<String> {
+        let state = self.is_active().then(|| Arc::clone(&self.state.borrow()))?;
+        let unreachable = self.lag.borrow().clone().and_then(Result::err);
+        // The notes of a copy tell its progress.
+        let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying);
+        let note = state.notes.values().next().filter(|_| !has_progress).cloned();
+        state.parting().map(str::to_owned).or(unreachable).or(note)
     }
 
     /// Publishes the replica's state. Returns whether its watches must end.

@@ -56,6 +56,10 @@ async fn take_part(handle: &MemberHandle) {
         () = measure => {}
     }
     handle.shared.metrics.move_lag.set(0);
+    let may_be_unfenced = moving.state.borrow().may_have_unfenced_primary();
+    if may_be_unfenced && !moving.source.options().members.is_empty() {
+        Box::pin(lead(handle)).await;
+    }
 }
 
 async fn lead(handle: &MemberHandle) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use synod_database::auth::AuthVersion;
 use synod_database::move_state::{Phase, Users};
 use synod_database::moving::{
@@ -167,9 +168,9 @@ impl Source for Connection {
         Ok(self.agreed().await?.view.leases()?.into_iter().map(|(id, _)| id).collect())
     }
 
-    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, bool)>, MoveError> {
+    async fn lease(&self, id: LeaseId) -> Result<Option<(i64, Vec<Bytes>)>, MoveError> {
         let view = self.agreed().await?.view;
-        Ok(view.lease_ttl_seconds(id)?.zip(Some(!view.lease_keys(id)?.is_empty())))
+        Ok(view.lease_ttl_seconds(id)?.zip(Some(view.lease_keys(id)?)))
     }
 
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {

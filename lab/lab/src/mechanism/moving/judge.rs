@@ -121,7 +121,7 @@ impl Judge {
         self.view = Arc::new(self.replica.view());
         let (state, revision) = (self.state(), self.view.revision());
         match (before.phase, state.phase) {
-            (Phase::Switching, Phase::Leading) => self.check_switch(etcd)?,
+            (Phase::Switching | Phase::Copying | Phase::Stale, Phase::Leading) => self.check_switch(etcd)?,
             (Phase::Returning, Phase::Following) => {
                 let is_equal = etcd.revision() >= revision && self.agrees_with(etcd, revision);
                 require!(is_equal, ONE_HISTORY, "etcd leads again without Synod's history up to {revision}");

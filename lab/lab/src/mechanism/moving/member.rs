@@ -1,5 +1,6 @@
 //! The driver of a member of Synod: the host of the move, and the path of its clients' requests.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::ready;
@@ -7,13 +8,13 @@ use std::time::Duration;
 
 use synod_database::change::Change;
 use synod_database::moving::{
-    self, Executed, Host, MoveConfig, MoveError, Progress, Source as _, SourceHash, front,
+    self, Executed, Host, MoveConfig, MoveError, Progress, Source as _, SourceHash, Spool, front,
 };
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::{Consistency, Query};
 use synod_machine::Mono;
 use synod_storage::kv::MemorySnapshot;
-use synod_storage::mvcc::{LeaseId, Operation, StoreError};
+use synod_storage::mvcc::{KeyChange, LeaseId, Operation, StoreError};
 
 use super::connection::Connection;
 use super::history::{StoreView, hash};
@@ -102,6 +103,7 @@ impl Member {
 impl Host for Member {
     type Reader = MemorySnapshot;
     type Source = Connection;
+    type Spool = MemorySpool;
 
     fn config(&self) -> MoveConfig {
         self.shared.config
@@ -172,5 +174,27 @@ impl Host for Member {
 
     fn check_room(&self) -> Result<(), MoveError> {
         Ok(())
+    }
+
+    fn spool(&self) -> Result<MemorySpool, MoveError> {
+        Ok(MemorySpool::default())
+    }
+}
+
+#[derive(Default)]
+pub struct MemorySpool(RefCell<Vec<KeyChange>>);
+
+impl Spool for MemorySpool {
+    async fn push(&self, changes: Vec<KeyChange>) -> Result<(), MoveError> {
+        self.0.borrow_mut().extend(changes);
+        Ok(())
+    }
+
+    async fn pop(&self) -> Result<Vec<KeyChange>, MoveError> {
+        Ok(self.0.take())
+    }
+
+    fn is_drained(&self) -> bool {
+        true
     }
 }

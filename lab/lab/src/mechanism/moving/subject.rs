@@ -88,6 +88,7 @@ impl MoveSubject {
                 unit: UNIT,
                 compare_every: ms(*draw.pick(&[0, 3_000])),
                 is_standby,
+                is_read_only: false,
                 skipped_revisions,
                 flaw,
             },

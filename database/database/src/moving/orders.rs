@@ -1,0 +1,152 @@
+//! Takes an operator's orders, at any member. The leader carries most of them out (`handover.rs`).
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+
+use super::front::{READ_ONLY, limit};
+use super::host::{Exchange, Host, MoveError, Source as _, propose, race, within};
+use super::leader::Leader;
+use super::primary::{AWAITS_SIGN_OF_LIFE, FENCED};
+use crate::move_state::{Fence, MoveState, Order, Phase, Step};
+
+/// Stands for the phase in the order of a switch that is only rehearsed. A member of 0.1.4 refuses
+/// it, where it would ignore a new field, and switch.
+pub const REHEARSAL: &str = "rehearsal";
+/// The units of time for which a standby must be silent before its primary overrules it.
+const SILENCE_UNITS: u32 = 5;
+
+/// What an order needs in the present state.
+enum Course {
+    /// Nothing, because the move has that phase.
+    Done,
+    /// The leader's work.
+    ByLeader,
+    /// A forced switch of a copy that does not follow.
+    ForceStale,
+    /// A forced return at the primary.
+    Overrule,
+}
+
+/// The course of an order, or what forbids it.
+fn course(state: &MoveState, order: Order) -> Result<Course, MoveError> {
+    let is_primary = state.was_fenced() && !state.phase.is_under_way();
+    let parting = state.parting().filter(|_| !order.is_forced);
+    let obstacle = match (state.phase, order.to) {
+        (_, Phase::Following) if is_primary && order.is_forced => return Ok(Course::Overrule),
+        _ if state.is_fenced() && !(order.is_forced && order.to == Phase::Finished) => FENCED.to_owned(),
+        (phase, wanted) if phase == wanted => return Ok(Course::Done),
+        (Phase::Finished, _) => "the move is finished".to_owned(),
+        _ if is_primary => "this cluster is the primary; give the --endpoints of its standby".to_owned(),
+        (_, Phase::Leading) if order.is_forced && state.may_lead_while_stale() => {
+            return Ok(Course::ForceStale);
+        }
+        (_, Phase::Leading) if parting.is_some() => parting.unwrap_or_default().to_owned(),
+        (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
+        (Phase::Idle | Phase::Copying, _) => "the copy is not complete".to_owned(),
+        (Phase::Following, Phase::Finished) => {
+            format!("{} still leads, so switch first", state.source_name())
+        }
+        _ => return Ok(Course::ByLeader),
+    };
+    Err(MoveError::Obstacle(obstacle))
+}
+
+async fn state_at_rest(host: &impl Host) -> Result<Arc<MoveState>, MoveError> {
+    host.read_index().await?;
+    Ok(host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state)
+}
+
+/// Gives an order, and waits until it has succeeded or is refused.
+pub async fn order(host: &impl Host, order: Order) -> Result<(), MoveError> {
+    loop {
+        let state = state_at_rest(host).await?;
+        if host.config().is_read_only && state.phase.source_leads() && order.to == Phase::Leading {
+            return Err(MoveError::Obstacle(READ_ONLY.to_owned()));
+        }
+        let result = match course(&state, order)? {
+            Course::Done => Ok(()),
+            Course::ByLeader => order_leader(host, &state, order).await,
+            Course::ForceStale => force_stale(host, &state).await,
+            Course::Overrule => overrule(host, &state).await,
+        };
+        if result != Err(MoveError::Outdated) {
+            return result;
+        }
+    }
+}
+
+/// Makes the checks of a switch, and fails as that would. It fences nothing.
+pub async fn rehearse_switch(host: &impl Host, order: Order) -> Result<(), MoveError> {
+    assert_eq!(order.to, Phase::Leading, "expected the order of a switch");
+    let state = state_at_rest(host).await?;
+    let leader = Leader { host, stage: state.stage };
+    let checked = async {
+        match course(&state, order)? {
+            Course::Done => Ok(()),
+            _ if order.is_forced => leader.check_loss().await,
+            _ => leader.check_switch(order).await,
+        }
+    };
+    let has_gone_on = host.until(|it| it.state.epoch != state.epoch).map(|_| Err(MoveError::Outdated));
+    // An order would be repeated after some errors, and its caller would see no time-out.
+    race(has_gone_on, checked).await.map_err(|error| MoveError::Obstacle(error.to_string()))
+}
+
+async fn order_leader(host: &impl Host, state: &MoveState, order: Order) -> Result<(), MoveError> {
+    propose(host, state.epoch, &[Step::Order(order)]).await?;
+    let obstacle = match host.until(|it| it.state.order != Some(order)).await.state {
+        state if state.phase.at_rest() == order.to => return await_lift(host, &state).await,
+        state if state.order.is_none() && !state.refusal.is_empty() => state.refusal.clone(),
+        _ => "another order has replaced this one".to_owned(),
+    };
+    Err(MoveError::Obstacle(obstacle))
+}
+
+/// Waits after the return of a standby until its primary serves again.
+async fn await_lift(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    let is_old = |fence: Fence| fence.is_raised && fence.epoch < state.epoch;
+    let lifted = async {
+        while state.is_standby
+            && state.phase.source_leads()
+            && !host
+                .source()
+                .exchange(Exchange::of(state.id))
+                .await
+                .is_ok_and(|it| !it.fence.is_some_and(is_old))
+        {
+            host.sleep(host.config().pause()).await;
+        }
+        Ok(())
+    };
+    let late =
+        "the standby has handed over, but the primary may still be fenced; `synod move status` shows why";
+    within(host, limit(host), lifted).await.map_err(|_| MoveError::Obstacle(late.to_owned()))
+}
+
+/// Lets a copy lead that does not follow its source, if that is silent.
+async fn force_stale(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    Leader { host, stage: state.stage }.check_loss().await?;
+    propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await
+}
+
+/// Lets a primary lead again, although its standby has not handed over, if that is silent.
+async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    if !state.is_fenced() {
+        return Ok(());
+    }
+    propose(host, state.epoch, &[Step::Refuse(AWAITS_SIGN_OF_LIFE.to_owned())]).await?;
+    let is_heard = host.until(|it| it.state.refusal != AWAITS_SIGN_OF_LIFE).map(|_| true);
+    if race(is_heard, host.sleep(host.config().unit * SILENCE_UNITS).map(|()| false)).await {
+        return Err(MoveError::Obstacle(
+            "the standby still runs, and may take changes. Run `synod move back` with its --endpoints, or stop \
+             all its members first"
+                .to_owned(),
+        ));
+    }
+    match propose(host, state.epoch, &[Step::Force { skipped: host.config().skipped_revisions }]).await {
+        // It is not fenced.
+        Err(MoveError::Outdated) => Ok(()),
+        result => result,
+    }
+}

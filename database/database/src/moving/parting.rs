@@ -1,0 +1,95 @@
+//! Notices that the source has another history than the copy, and keeps the copy then.
+//!
+//! The source has *parted* from the copy if it is at a lower revision, or has made the copy's last
+//! revision a second time. The copy may then be the last one of its history. A note records this,
+//! and nothing is taken from the source or given up while it stands. A standby goes on serving its
+//! own state, and takes the note back when its primary shows that history again. In a move from
+//! etcd the copy becomes stale, because the clients must see what etcd has.
+
+use synod_storage::kv::Reader;
+use synod_storage::mvcc::{KeyChange, KeyRange, RangeRequest, Revision, View};
+
+use super::feedback::history;
+use super::host::{Host, MoveError, changes_of, check_replies};
+use super::leader::Leader;
+use crate::move_state::{HISTORY_TOPIC, Phase, Step};
+
+impl<H: Host> Leader<'_, H> {
+    /// Fails while the source is known to have parted.
+    pub fn check_not_parted(&self) -> Result<(), MoveError> {
+        self.progress()?.state.parting().map_or(Ok(()), |text| Err(MoveError::Parted(text.to_owned())))
+    }
+
+    /// Fails if the source has answered with a revision below `own`, which the copy had before the
+    /// question.
+    pub fn check_not_behind(&self, found: Revision, own: Revision) -> Result<(), MoveError> {
+        if found < own { Err(self.parted(&format!("has gone back to revision {found}"))) } else { Ok(()) }
+    }
+
+    /// A watch begins with the copy's last revision. If that is another one than the copy has, the
+    /// source has lost data, and has used the number again.
+    pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
+        let theirs = &changes[..changes.partition_point(|it| it.kv.mod_revision <= revision)];
+        if has_changes(&*self.host.view()?, revision, theirs)? {
+            return Ok(());
+        }
+        Err(self.parted(&format!("has made revision {revision} a second time")))
+    }
+
+    /// The error for a source that has done something that its former history rules out.
+    pub fn parted(&self, evidence: &str) -> MoveError {
+        let advice = self.advice_for_last_copy(self.host.progress().revision);
+        MoveError::Parted(format!(
+            "{} {evidence}, so it was restored or has lost data. {advice}",
+            self.name()
+        ))
+    }
+
+    pub fn advice_for_last_copy(&self, revision: Revision) -> String {
+        let name = self.name();
+        format!(
+            "This cluster keeps its copy of revision {revision}, which may be the last one. To go on from it, \
+             stop {name}, and run `synod move switch --force`. To give it up, start this cluster with empty \
+             directories"
+        )
+    }
+
+    /// Records that the source has parted. The first reason stays.
+    pub async fn record_parting(&self, reason: String) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        let is_stale_now = !state.is_standby && state.phase != Phase::Stale;
+        if !state.phase.source_leads() || state.parting().is_some() && !is_stale_now {
+            return Ok(());
+        }
+        let stale = Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned());
+        let mut steps = Vec::from_iter(is_stale_now.then_some(stale));
+        let mut changes = changes_of(None, self.stage, &steps);
+        // A new phase drops the notes, so this one follows at once, in the next epoch.
+        let note = [Step::Note { topic: HISTORY_TOPIC.to_owned(), text: reason }];
+        changes.extend(changes_of(None, state.epoch + u32::from(is_stale_now), &note));
+        steps.extend(note);
+        check_replies(&steps, self.host.propose(changes).await)
+    }
+}
+
+/// Whether a view has made these changes in a revision, as far as it can tell. Older releases of
+/// etcd omit the deletions at their compacted revision, so there may be more.
+fn has_changes<S: Reader>(
+    view: &View<S>,
+    revision: Revision,
+    changes: &[KeyChange],
+) -> Result<bool, MoveError> {
+    if revision < view.compacted() {
+        return Ok(true);
+    }
+    if revision == view.compacted() {
+        // A snapshot may have had only the keys of this revision.
+        let Some(put) = changes.last().filter(|change| !change.deleted) else { return Ok(true) };
+        let read = RangeRequest { range: KeyRange::key(put.kv.key.clone()), revision, ..Default::default() };
+        return Ok(view.range(&read)?.kvs.first() == Some(&put.kv));
+    }
+    let own = history(view, revision, 1)?;
+    let mut rest = own.iter();
+    // The store may still be writing the events of a large deletion.
+    Ok(own.is_empty() || changes.iter().all(|change| rest.any(|it| it.kv == change.kv)))
+}

@@ -1,0 +1,208 @@
+//! A source with the costs and limits of a real one: slow links, slow snapshots and small requests.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use synod_storage::mvcc::{Events, Store};
+
+use super::super::feedback::{Feedback, history};
+use super::*;
+
+const REQUEST_BYTES_MAX: usize = 1_000;
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Link {
+    #[default]
+    Fast,
+    /// Watches receive bytes, but never a whole revision.
+    Slow,
+    /// Watches receive nothing.
+    Silent,
+}
+
+struct Costly {
+    store: Rc<RefCell<Store<MemoryKv>>>,
+    link: Link,
+    watches: Cell<u32>,
+    /// Whether the snapshot, which is that of an empty store, has arrived.
+    is_downloaded: Cell<bool>,
+}
+
+impl Costly {
+    fn new(link: Link) -> Costly {
+        let store = Rc::new(RefCell::new(Store::open(MemoryKv::new()).unwrap()));
+        Costly { store, link, watches: Cell::default(), is_downloaded: Cell::default() }
+    }
+
+    fn apply(&self, operation: &Operation) -> Answer<Executed> {
+        let mut store = self.store.borrow_mut();
+        let index = store.applied_index() + 1;
+        let applied = store.apply(index, operation, Events::Skip)?;
+        store.flush()?;
+        Ok(Executed { revision: applied.revision, outcome: applied.outcome? })
+    }
+}
+
+impl Source for Costly {
+    type History = NoChanges;
+    type Watch = Watch;
+
+    async fn connect(&self) -> Answer<()> {
+        Ok(())
+    }
+    async fn status(&self) -> Answer<SourceStatus> {
+        Etcd.status().await
+    }
+    async fn revision(&self) -> Answer<Revision> {
+        Ok(self.store.borrow().revision())
+    }
+    async fn is_compacted(&self, revision: Revision) -> Answer<bool> {
+        Ok(self.store.borrow().compacted() > revision)
+    }
+    async fn execute(&self, operation: &Operation) -> Answer<Executed> {
+        if operation.encode().len() > REQUEST_BYTES_MAX {
+            return Err(MoveError::Rejected(3, "request is too large".to_owned()));
+        }
+        self.apply(operation)
+    }
+    async fn leases(&self) -> Answer<BTreeSet<LeaseId>> {
+        Ok(self.store.borrow().view().leases()?.into_iter().map(|(id, _)| id).collect())
+    }
+    async fn lease(&self, id: LeaseId) -> Answer<Option<(i64, Vec<Bytes>)>> {
+        Ok(Some((LEASE.1, self.store.borrow().view().lease_keys(id)?)))
+    }
+    async fn renew(&self, ids: &[LeaseId]) -> Answer<Vec<Option<i64>>> {
+        Ok(vec![Some(LEASE.1); ids.len()])
+    }
+    async fn alarms(&self) -> Answer<Vec<u64>> {
+        Ok(Vec::new())
+    }
+    async fn set_fence(&self, _: u64, _: bool) -> Answer<()> {
+        pending().await
+    }
+    async fn hash(&self) -> Answer<SourceHash> {
+        pending().await
+    }
+    async fn users_version(&self) -> Answer<Option<AuthVersion>> {
+        Etcd.users_version().await
+    }
+    async fn snapshot(&self) -> Answer<Snapshot<NoChanges>> {
+        poll_fn(|_| if self.is_downloaded.get() { Poll::Ready(()) } else { Poll::Pending }).await;
+        Ok(Snapshot { compacted: 0, bytes: 0, users: Default::default(), history: NoChanges })
+    }
+    async fn watch(&self, from: Revision) -> Answer<Watch> {
+        self.watches.set(self.watches.get() + 1);
+        Ok(Watch { store: Rc::clone(&self.store), link: self.link, next: from, received: 0 })
+    }
+    async fn exchange(&self, _: Exchange) -> Answer<Primary> {
+        pending().await
+    }
+    async fn other_clients(&self) -> Answer<Vec<String>> {
+        Ok(Vec::new())
+    }
+}
+
+struct NoChanges;
+
+impl Changes for NoChanges {
+    async fn next(&mut self) -> Answer<Vec<KeyChange>> {
+        Ok(Vec::new())
+    }
+}
+
+struct Watch {
+    store: Rc<RefCell<Store<MemoryKv>>>,
+    link: Link,
+    next: Revision,
+    received: u64,
+}
+
+impl Changes for Watch {
+    async fn next(&mut self) -> Answer<Vec<KeyChange>> {
+        poll_fn(|_| {
+            let view = self.store.borrow().view();
+            self.received += u64::from(self.link == Link::Slow);
+            if self.next < view.compacted() {
+                let compacted = view.compacted();
+                return Poll::Ready(Err(StoreError::Compacted { requested: self.next, compacted }.into()));
+            }
+            let changes = history(&view, self.next, 100)?;
+            let Some(last) = changes.last().filter(|_| self.link == Link::Fast) else { return Poll::Pending };
+            self.next = last.kv.mod_revision + 1;
+            Poll::Ready(Ok(changes))
+        })
+        .await
+    }
+
+    fn received_bytes(&self) -> u64 {
+        self.received
+    }
+}
+
+fn put(key: String, lease: LeaseId) -> Operation {
+    Operation::Put(PutRequest { key: key.into(), lease, ..PutRequest::default() })
+}
+
+/// Follows a source that is one revision ahead for a hundred units of time.
+fn follow_over(link: Link) -> Member<Costly> {
+    let member = Member::following_source(Costly::new(link));
+    member.source.apply(&put("k".to_owned(), 0)).unwrap();
+    {
+        let leader = member.leader();
+        let mut feed = pin!(leader.feed());
+        (0..10).for_each(|_| assert_eq!(member.run(feed.as_mut()), None));
+    }
+    member
+}
+
+// Guarantee (cluster): A revision may take any time on a slow link.
+#[test]
+fn a_watch_that_receives_bytes_is_kept() {
+    assert_eq!(follow_over(Link::Slow).source.watches.get(), 1);
+}
+
+// Guarantee (cluster): A feed without progress is reported, and gives the source more and more time.
+#[test]
+fn a_silent_watch_is_reported_and_replaced_less_and_less_often() {
+    let member = follow_over(Link::Silent);
+    assert_eq!(member.source.watches.get(), 6);
+    assert!(member.progress().state.notes["feed"].contains("its watch sends none"));
+}
+
+// Guarantee (cluster): A copy ends although the source compacts its history during the download.
+#[test]
+fn a_copy_may_take_longer_than_the_source_keeps_its_history() {
+    let member = Member::beside(Costly::new(Link::Fast));
+    let mut copy = pin!(copy::run(&member));
+    for revision in 2..5 {
+        member.run(copy.as_mut());
+        member.source.apply(&put(format!("k{revision}"), 0)).unwrap();
+        member.run(copy.as_mut());
+        member.source.apply(&Operation::Compact { revision }).unwrap();
+    }
+    member.source.is_downloaded.set(true);
+    member.run(copy);
+    assert_eq!((member.phase(), member.progress().revision), (Phase::Following, 4));
+}
+
+// Guarantee (cluster): The end of a lease with many keys does not end the way back.
+#[test]
+fn the_end_of_a_large_lease_goes_back_as_one_small_request() {
+    let member = Member::following_source(Costly::new(Link::Fast));
+    member.order(Phase::Leading);
+    member.enter(Phase::Switching);
+    member.enter(Phase::Leading);
+    let puts = (0..600).map(|number| put(format!("k{number:03}"), number % 2 * LEASE.0));
+    for operation in [Operation::LeaseGrant { id: LEASE.0, ttl_seconds: LEASE.1 }].into_iter().chain(puts) {
+        member.source.apply(&operation).unwrap();
+        member.apply(Change::Store(operation));
+    }
+    member.apply(Change::Store(put("before".to_owned(), 0)));
+    member.apply(Change::Store(Operation::LeaseRevoke { id: LEASE.0 }));
+    member.apply(Change::Store(put("after".to_owned(), 0)));
+    while member.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
+    let leader = member.leader();
+    let fed = async { Feedback::begin(&leader).await?.round(true).await };
+    assert_eq!(member.run(pin!(fed)), Some(Ok(())));
+    assert_eq!(member.source.store.borrow().revision(), member.progress().revision);
+}
