@@ -44,6 +44,7 @@ const KNOWN: &[(&str, usize, &str)] = &[
     ("database/server/src/engine/early_port.rs", 1, "the start fails"),
     ("database/server/src/engine/handle/moving.rs", 1, "the watch stream ends, and its client resumes it"),
     ("database/server/src/engine/source/snapshot.rs", 1, "the copy fails, and is repeated"),
+    ("database/server/src/engine/source/spool.rs", 1, "the spool fails, and the feed fetches its revisions"),
     ("database/server/src/engine/handle/auth.rs", 1, "the login fails"),
     (
         "database/server/src/engine/handle/description.rs",

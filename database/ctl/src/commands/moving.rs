@@ -12,7 +12,8 @@ use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
 use synod_client::moment::format_time;
 use synod_client::{Client, Repeat, call, words};
-use synod_database::moving::{REHEARSAL, is_fence};
+use synod_database::moving::is_fence;
+use synod_database::moving::orders::REHEARSAL;
 
 use super::Context;
 use crate::format::Format;

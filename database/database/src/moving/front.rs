@@ -13,7 +13,6 @@ use super::host::{
     Executed, Host, MoveError, MoveFlaw, Progress, Source as _, propose, race, recent_progress, within,
 };
 use super::leader::Leader;
-pub use super::orders::{order, rehearse_switch};
 use super::primary::FENCED;
 use crate::move_state::{MoveState, Phase, Step};
 

@@ -43,7 +43,7 @@ mod handover;
 mod host;
 mod leader;
 mod operations;
-mod orders;
+pub mod orders;
 mod parting;
 mod primary;
 mod standby;
@@ -61,7 +61,6 @@ pub use self::host::{
     SourceHash, SourceStatus, Spool,
 };
 use self::leader::Leader;
-pub use self::orders::REHEARSAL;
 pub use self::primary::{FENCED, history_hash};
 pub use self::upkeep::is_fence;
 use crate::move_state::Phase;

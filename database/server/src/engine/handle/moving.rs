@@ -11,8 +11,9 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod_database::auth::{AuthError, Rights};
 use synod_database::move_state::{MoveState, Order, Phase};
+use synod_database::moving::orders::{self, REHEARSAL};
 use synod_database::moving::{
-    Exchange, Executed, FENCED, Host as _, MoveError, Primary, Progress, REHEARSAL, Source as _, front,
+    Exchange, Executed, FENCED, Host as _, MoveError, Primary, Progress, Source as _, front,
 };
 use synod_datadir::StoreView;
 use synod_storage::mvcc::{LeaseId, Operation, Revision, check_operation};
@@ -243,9 +244,9 @@ impl MoveApi for MemberHandle {
                 let order = |to| Order { to, is_forced, ignores_clients };
                 let phases = [Phase::Leading, Phase::Following, Phase::Finished];
                 match phases.into_iter().find(|it| it.to_string() == phase) {
-                    Some(to) => front::order(&MoveHost(self), order(to)).await?,
+                    Some(to) => orders::order(&MoveHost(self), order(to)).await?,
                     None if phase == REHEARSAL => {
-                        front::rehearse_switch(&MoveHost(self), order(Phase::Leading)).await?
+                        orders::rehearse_switch(&MoveHost(self), order(Phase::Leading)).await?
                     }
                     None => return Err(obstacle("expected the phase leading, following or finished").into()),
                 }

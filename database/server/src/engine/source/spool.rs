@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,9 +23,8 @@ pub struct FileSpool {
 
 #[derive(Default)]
 struct Queue {
-    /// The offsets of the first record that waits, and of the next one to be written.
+    /// The offset of the first record that waits.
     start: u64,
-    end: u64,
     /// The lengths of the records that wait.
     lengths: VecDeque<usize>,
     is_drained: bool,
@@ -55,11 +54,8 @@ impl Spool for FileSpool {
     async fn push(&self, changes: Vec<KeyChange>) -> Result<(), MoveError> {
         let record = changes.to_bytes();
         let length = record.len();
-        let end = self.queue().end;
-        self.with_file(move |file| file.write_all_at(&record, end)).await?;
-        let mut queue = self.queue();
-        queue.end += length as u64;
-        queue.lengths.push_back(length);
+        self.with_file(move |mut file| file.write_all(&record)).await?;
+        self.queue().lengths.push_back(length);
         Ok(())
     }
 
@@ -95,8 +91,9 @@ fn read_records(file: &File, start: u64, length: usize) -> io::Result<Vec<KeyCha
     Ok(changes)
 }
 
+/// The error is not transient, because no record may follow one that is incomplete.
 fn failed(error: io::Error) -> MoveError {
-    MoveError::Unavailable(format!(
+    MoveError::Obstacle(format!(
         "the leader cannot keep the source's revisions in its data directory: {error}"
     ))
 }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use synod_database::move_state::{Order, Phase};
-use synod_database::moving::{MoveError, front};
+use synod_database::moving::{MoveError, orders};
 use synod_sim::Violation;
 use synod_storage::mvcc::Operation;
 
@@ -61,7 +61,7 @@ impl Operator {
     async fn order(&self, to: Phase) -> Result<(), MoveError> {
         let process = self.shared.any_process().ok_or(MoveError::NotSent("no member runs".to_owned()))?;
         let (member, is_forced) = (Member::new(&self.shared, process), self.shared.etcd.borrow().is_lost);
-        member.run(front::order(&member, Order { to, is_forced, ignores_clients: false })).await
+        member.run(orders::order(&member, Order { to, is_forced, ignores_clients: false })).await
     }
 
     /// Forces a switch. If the copy is not fit for that, etcd has to be repaired.
