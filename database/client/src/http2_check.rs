@@ -79,7 +79,8 @@ fn judge(received: &[u8]) -> Result<(), String> {
         _ if received.len() >= HEAD_BYTES && received[SETTINGS.0] == SETTINGS.1 => return Ok(()),
         _ if received.len() > REASON_BYTES.start && received[SETTINGS.0] == GOAWAY => {
             let reason = String::from_utf8_lossy(&received[REASON_BYTES.start..]);
-            return Err(format!("it refuses the connection: {}", reason.escape_debug()));
+            // The reason may name keys with escapes, which must stay as an operator has to type them.
+            return Err(format!("it refuses the connection: {}", reason.replace(char::is_control, " ")));
         }
         _ => "it does not speak gRPC: is this a URL for clients?",
     }

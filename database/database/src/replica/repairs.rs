@@ -21,6 +21,7 @@
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -446,7 +447,8 @@ impl Questions {
     ) -> Mono {
         let is_last_copy = is_last_copy(base) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
         let tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
-        self.awaits_sweep = base.state.store.damage().awaits_sweep;
+        let damage = base.state.store.damage();
+        self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && self.refusals.is_empty());
         let is_new_round = self.retry_at.is_none();
         if is_new_round {
             self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
@@ -592,7 +594,7 @@ fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
 /// The other members that may have applied an entry to their keys, or will.
 fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -> Vec<NodeId> {
     let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
-    let rank = envelope.and_then(|it| shard_of(&state.map, it.change.operation()?));
+    let ranks = envelope.and_then(|it| shards_of(&state.map, it.change.operation()?));
     // A member that only copies the shard may be waiting for the end of this very damage.
     let has_passed_without = |id, rank| {
         let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
@@ -603,14 +605,15 @@ fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -
         shard.replicas.contains(&id) || (shard.target.contains(&id) && !has_passed_without(id, rank))
     };
     let others = state.point.configuration.members().filter(|id| *id != state.config.me);
-    others.filter(|id| rank.is_none_or(|rank| may_apply(*id, rank))).collect()
+    others.filter(|id| ranks.clone().is_none_or(|mut ranks| ranks.any(|rank| may_apply(*id, rank)))).collect()
 }
 
-/// The rank of the shard of an operation on single keys, or of a deletion, unless it has several.
-fn shard_of(map: &ShardMap, operation: &Operation) -> Option<usize> {
-    let Operation::Delete(delete) = operation else { return map.only_rank(operation) };
-    let rank = map.rank(&delete.range.key);
-    map.span(rank).covers(&delete.range.span()).then_some(rank)
+/// The ranks of the shards of a deletion, or of an operation on single keys of one shard.
+fn shards_of(map: &ShardMap, operation: &Operation) -> Option<Range<usize>> {
+    match operation {
+        Operation::Delete(delete) => Some(map.ranks(&delete.range.span())).filter(|ranks| !ranks.is_empty()),
+        _ => map.only_rank(operation).map(|rank| rank..rank + 1),
+    }
 }
 
 /// Whether the `sound` members hold all of this one's keys, and the others can elect a leader.

@@ -48,6 +48,8 @@ pub struct Damage {
     pub has_gaps: bool,
     /// Whether only compacted changes are missing. Nobody is asked before the sweep has passed.
     pub awaits_sweep: bool,
+    /// Whether any compacted changes are missing. No gap in the history is closed before theirs.
+    pub has_compacted_gap: bool,
     /// Whether nothing is left but the history of keys that were changed while they were missing.
     pub awaits_compaction: bool,
 }
@@ -147,6 +149,7 @@ impl<K: Kv> Store<K> {
                 && !values.is_empty(),
             has_gaps: !gaps.is_empty(),
             awaits_sweep: has_only_gaps && gaps.iter().all(is_compacted),
+            has_compacted_gap: gaps.iter().any(is_compacted),
             awaits_compaction: has_only_gaps && gaps.iter().all(is_break),
         }
     }

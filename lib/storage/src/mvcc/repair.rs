@@ -444,13 +444,15 @@ impl<K: Kv> Store<K> {
         else {
             return Ok(false);
         };
-        let own = held.iter().find(|span| span.overlaps(&gap.span));
-        let foreign = own.map_or(gap.span.clone(), |own| before(gap.span.clone(), own, Direction::Forward));
-        let Some(own) = own.filter(|_| foreign.is_empty()) else {
-            // The owner clears these keys.
+        // These keys are sound elsewhere. An operator who deletes the lost range must not hit them.
+        if let Some(foreign) = first_foreign(&gap.span, held) {
             self.close_keys(&foreign);
-            return Ok(true);
-        };
+            // A gap is not divided if there are too many.
+            if !self.overlay.gaps.iter().any(|it| *it == gap) {
+                return Ok(true);
+            }
+        }
+        let own = held.iter().find(|span| span.overlaps(&gap.span)).expect("a foreign gap is closed");
         let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(&head.bytes)?));
         let (span, known) = self.known(Space::Current, gap.span.intersection(own), position)?;
         let State { revision, compacted, .. } = self.state;
@@ -680,4 +682,17 @@ impl<K: Kv> Store<K> {
     pub fn take_restored(&mut self) -> u64 {
         std::mem::take(&mut self.restored)
     }
+}
+
+/// The first part of a span that is in none of the ascending spans of `held`.
+fn first_foreign(span: &Span, held: &[Span]) -> Option<Span> {
+    let mut rest = span.clone();
+    for own in held.iter().filter(|own| own.overlaps(span)) {
+        let head = before(rest.clone(), own, Direction::Forward);
+        if !head.is_empty() {
+            return Some(head);
+        }
+        rest = before(rest, own, Direction::Backward);
+    }
+    Some(rest).filter(|rest| !rest.is_empty())
 }

@@ -483,6 +483,26 @@ fn restored_keys_count_for_the_quota_after_a_restart() {
     assert_eq!(open(store.into_engine()).quota_bytes(), peer.quota_bytes());
 }
 
+// Guarantee (damage): A lost range has no keys of the shards that only other members hold.
+#[test]
+fn a_gap_keeps_only_the_keys_that_the_store_holds() {
+    let mut store = open(MemoryKv::new());
+    apply(&mut store, &Operation::Put(put("a", "v")));
+    store.engine_mut().damage_block(Space::Current, Span::ALL);
+    store.engine().scrub();
+    store.review_damage().unwrap();
+    let span = |start: &'static str, end: &'static str| Span { start: start.into(), end: Some(end.into()) };
+    let held = [span("a", "c"), span("f", "h")];
+    loop {
+        match store.repair_step(&held).unwrap() {
+            RepairStep::Idle => break,
+            RepairStep::Ask(_) => store.postpone_repair(),
+            _ => {}
+        }
+    }
+    assert_eq!(store.only_lost_keys(), Some(held.to_vec()));
+}
+
 /// A store that has swept past a lost block of its changes, and a sound one.
 fn with_an_orphan() -> [Store<MemoryKv>; 2] {
     let mut store = open(MemoryKv::new());
