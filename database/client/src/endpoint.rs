@@ -137,6 +137,17 @@ impl Endpoint {
         }
     }
 
+    /// Whether a server answers a TLS handshake here, even if a certificate is then refused.
+    #[doc(hidden)]
+    pub async fn answers_with_tls(&self) -> bool {
+        if !self.is_tls() {
+            return false;
+        }
+        let is_of_tls = |error: io::Error| error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+        let opened = tokio::time::timeout(self.dial_timeout, self.open()).await;
+        opened.is_ok_and(|opened| opened.map_or_else(is_of_tls, |_| true))
+    }
+
     async fn connect_once(&self, deadline: Instant) -> Result<Channel, String> {
         let late = |what: &str| {
             let waited = duration::format(self.dial_timeout);

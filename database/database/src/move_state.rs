@@ -325,7 +325,7 @@ impl MoveState {
 
     /// Whether a copy that does not follow may be forced to lead. A stale copy of a sound etcd may
     /// not: it lacks changes that this cluster has acknowledged, and etcd still has.
-    pub(crate) fn may_lead_while_stale(&self) -> bool {
+    pub fn may_lead_while_stale(&self) -> bool {
         let is_whole = self.phase.passes_reads_on() && self.next_page.is_none();
         is_whole && (self.is_standby || self.parting().is_some())
     }

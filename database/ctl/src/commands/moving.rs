@@ -52,7 +52,7 @@ pub enum Command {
     )]
     Back {
         /// Only lift the fence at the --endpoints of etcd or of the primary. Stop the cluster that
-        /// follows it for good first; a primary refuses while its standby runs
+        /// follows it for good first; a primary refuses while its standby feeds it
         #[arg(long)]
         force: bool,
     },

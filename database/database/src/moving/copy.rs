@@ -123,6 +123,9 @@ impl<H: Host> Leader<'_, H> {
         // The source may have been replaced meanwhile.
         self.check_copy_is_spare().await?;
         let (own, compacted) = (self.progress()?, snapshot.compacted);
+        if own.state.phase == Phase::Stale {
+            self.check_not_bumped(compacted)?;
+        }
         if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
             let (id, users) = (self.host.entropy() as u32, std::mem::take(&mut snapshot.users));
             let (cluster_id, term) = (status.cluster_id, status.term);

@@ -59,6 +59,7 @@ impl<H: Host> Leader<'_, H> {
 
     async fn give_up_overtaken(&self, compacted: Revision) -> Result<(), MoveError> {
         let checked = async {
+            self.check_not_bumped(compacted)?;
             self.check_copy_is_spare().await?;
             self.check_whole_source().await
         };

@@ -298,8 +298,13 @@ pub async fn await_users(host: &impl Host) -> Result<(), MoveError> {
         if !own.state.is_standby
             && let Some(found) = host.source().users_version().await?
         {
-            host.until(|it| it.state.users_revision.max(1) >= found.revision || it.state.parting().is_some())
-                .await;
+            let has_users = |state: &MoveState| state.users_revision.max(1) >= found.revision;
+            let state = host.until(|it| has_users(&it.state) || it.state.parting().is_some()).await.state;
+            if let Some(reason) = state.parting().filter(|_| found.enabled && !has_users(&state)) {
+                return Err(MoveError::Parted(format!(
+                    "etcd has newer users, which are not copied: {reason}"
+                )));
+            }
         }
         Ok(())
     };

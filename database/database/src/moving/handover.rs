@@ -205,7 +205,8 @@ impl<H: Host> Leader<'_, H> {
             Ok(_) => format!("{name} answers, and would go on taking changes. Stop it first"),
             Err(MoveError::LoginRefused(text)) => format!(
                 "{name} runs, and may still take changes: {text}\nMend the login and switch without --force, or \
-                 stop {name} first"
+                 stop {name} first. If only a proxy answers, restart this cluster with a --follow at which nothing \
+                 listens"
             ),
             // Another standby may lead already.
             Err(MoveError::Obstacle(text)) if self.is_standby() => text,

@@ -18,6 +18,9 @@ use crate::codec::record;
 use crate::move_state::{Fence, MoveChange, MoveState, Step, Users};
 use crate::node::{Refusal, Reply};
 
+/// What a primary answers to a step that it does not know. 0.1.4 has the same words.
+pub(super) const UNKNOWN_STEP: &str = "the standby has a newer version than the primary";
+
 /// The settings of a move.
 #[derive(Clone, Copy, Debug)]
 pub struct MoveConfig {

@@ -53,8 +53,10 @@ impl<'h, H: Host> Leader<'h, H> {
         propose(self.host, epoch, &[Step::Enter(phase, String::new())]).await.map(|()| epoch + 1)
     }
 
-    pub async fn reach(&self, revision: Revision) {
-        self.host.until(|it| it.revision >= revision).await;
+    /// Waits until the copy has a revision of the source. That of another history never comes.
+    pub async fn reach(&self, revision: Revision) -> Result<(), MoveError> {
+        let reached = self.host.until(|it| it.revision >= revision || it.state.parting().is_some()).await;
+        reached.state.parting().map_or(Ok(()), |reason| Err(MoveError::Parted(reason.to_owned())))
     }
 
     /// The source's revision while it leads.
@@ -66,8 +68,7 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// Waits until the copy has all that the source has now.
     pub async fn catch_up(&self) -> Result<(), MoveError> {
-        self.reach(self.source_revision().await?).await;
-        Ok(())
+        self.reach(self.source_revision().await?).await
     }
 
     /// Shows a text to the operator, or removes it if it is empty.

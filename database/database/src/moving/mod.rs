@@ -27,8 +27,9 @@
 //! on. Its fence is checked in its log, and stays while this cluster leads (`primary.rs`).
 //!
 //! # The last copy
-//! A source that was restored or has lost its disks never costs the copy (`parting.rs`). A standby
-//! copies again only if its primary proves that it has the same history (`witness.rs`).
+//! A source that was restored or has lost its disks must not cost the copy (`parting.rs`). A standby
+//! copies again only if its primary proves that it has the same history (`witness.rs`). etcd can
+//! prove nothing, so it is believed unless it has shown another history.
 //!
 //! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during

@@ -7,12 +7,22 @@
 //! etcd the copy becomes stale, because the clients must see what etcd has.
 
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, KeyRange, RangeRequest, Revision, View};
+use synod_storage::mvcc::{KeyChange, Revision, View};
 
 use super::feedback::history;
 use super::host::{Host, MoveError, changes_of, check_replies};
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
+
+/// A tenth of the usual bump of a restore. etcd needs hours of its highest load for as many.
+const BUMP_MIN: Revision = 100_000_000;
+
+/// What the changes of one revision show about two histories.
+enum Overlap {
+    Same,
+    Other,
+    Unknown,
+}
 
 impl<H: Host> Leader<'_, H> {
     /// Fails while the source is known to have parted.
@@ -27,13 +37,24 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// A watch begins with the copy's last revision. If that is another one than the copy has, the
-    /// source has lost data, and has used the number again.
+    /// source has lost data, and has used the number again. A source that has parted must show that
+    /// it is the same one.
     pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
         let theirs = &changes[..changes.partition_point(|it| it.kv.mod_revision <= revision)];
-        if has_changes(&*self.host.view()?, revision, theirs)? {
-            return Ok(());
+        match compare_revision(&*self.host.view()?, revision, theirs)? {
+            Overlap::Same => Ok(()),
+            Overlap::Unknown => self.check_not_parted(),
+            Overlap::Other => Err(self.parted(&format!("has made revision {revision} a second time"))),
         }
-        Err(self.parted(&format!("has made revision {revision} a second time")))
+    }
+
+    /// Fails if the source has compacted so far beyond the copy that it must have skipped revisions.
+    /// etcd keeps no witness, so only this shows the restore that Kubernetes recommends.
+    pub fn check_not_bumped(&self, compacted: Revision) -> Result<(), MoveError> {
+        if !self.is_standby() && compacted - self.progress()?.revision >= BUMP_MIN {
+            return Err(self.parted(&format!("has skipped to revision {compacted}")));
+        }
+        Ok(())
     }
 
     /// The error for a source that has done something that its former history rules out.
@@ -72,24 +93,30 @@ impl<H: Host> Leader<'_, H> {
     }
 }
 
-/// Whether a view has made these changes in a revision, as far as it can tell. Older releases of
-/// etcd omit the deletions at their compacted revision, so there may be more.
-fn has_changes<S: Reader>(
+/// Compares a revision of a view with the source's changes in it.
+fn compare_revision<S: Reader>(
     view: &View<S>,
     revision: Revision,
-    changes: &[KeyChange],
-) -> Result<bool, MoveError> {
-    if revision < view.compacted() {
-        return Ok(true);
+    theirs: &[KeyChange],
+) -> Result<Overlap, MoveError> {
+    if revision < view.compacted() || theirs.is_empty() {
+        return Ok(Overlap::Unknown);
     }
-    if revision == view.compacted() {
-        // A snapshot may have had only the keys of this revision.
-        let Some(put) = changes.last().filter(|change| !change.deleted) else { return Ok(true) };
-        let read = RangeRequest { range: KeyRange::key(put.kv.key.clone()), revision, ..Default::default() };
-        return Ok(view.range(&read)?.kvs.first() == Some(&put.kv));
-    }
-    let own = history(view, revision, 1)?;
-    let mut rest = own.iter();
+    let mut own = history(view, revision, 1)?;
+    own.retain(|change| change.kv.mod_revision == revision);
     // The store may still be writing the events of a large deletion.
-    Ok(own.is_empty() || changes.iter().all(|change| rest.any(|it| it.kv == change.kv)))
+    if own.is_empty() {
+        return Ok(Overlap::Unknown);
+    }
+    let own_puts = Vec::from_iter(own.iter().filter(|change| !change.deleted).map(|change| &change.kv));
+    let their_puts = Vec::from_iter(theirs.iter().filter(|change| !change.deleted).map(|change| &change.kv));
+    let mut rest = own.iter();
+    let has_all = theirs.iter().all(|change| rest.any(|it| it.kv == change.kv));
+    Ok(match has_all {
+        _ if own_puts != their_puts => Overlap::Other,
+        true => Overlap::Same,
+        // Snapshots, and the watches of older releases of etcd, may lack deletions of this revision.
+        false if revision == view.compacted() => Overlap::Unknown,
+        false => Overlap::Other,
+    })
 }

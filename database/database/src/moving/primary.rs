@@ -11,7 +11,7 @@ use synod_machine::Fingerprint;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, StoreError, View};
 
-use super::host::{Exchange, MoveError, Primary, changes_of, check_replies};
+use super::host::{Exchange, MoveError, Primary, UNKNOWN_STEP, changes_of, check_replies};
 use super::witness;
 use crate::change::Change;
 use crate::codec::Codec;
@@ -57,7 +57,7 @@ impl Exchange {
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
-            return obstacle("the standby has a newer version than the primary");
+            return obstacle(UNKNOWN_STEP);
         };
         let witnessed_at = witness::find(view, self.id)?;
         // Steps that change nothing stay out of the log, so that it keeps its format level.

@@ -66,8 +66,7 @@ impl<H: Host> Leader<'_, H> {
         let revision = self.progress()?.revision;
         let primary = self.exchange(epoch, &[], true).await?;
         self.check_not_behind(primary.revision, revision)?;
-        self.reach(primary.revision).await;
-        self.check_not_parted()?;
+        self.reach(primary.revision).await?;
         self.set_leases(epoch, &own, &primary.leases).await?;
         let lag = self.host.now().since(began);
         if primary.compacted > self.progress()?.compacted {
@@ -127,10 +126,17 @@ impl<H: Host> Leader<'_, H> {
     /// Fences the primary of a finished move when it comes back, if it was lost at the switch.
     pub async fn fence_lost_primary(&self) {
         let state = self.host.progress().state;
+        let Some(forced_at) = state.forced_at.filter(|_| state.is_standby) else { return };
+        let first_own = forced_at.saturating_add_unsigned(self.host.config().skipped_revisions);
         let steps = vec![Step::Fence(true).to_bytes()];
         let request = Exchange { id: state.id, epoch: state.epoch, steps, ..Exchange::default() };
-        while state.may_have_unfenced_primary() && self.source().exchange(request.clone()).await.is_err() {
-            self.host.sleep(self.host.config().unit).await;
+        loop {
+            match self.source().revision().await {
+                // A successor of this cluster may have taken the primary's address and id.
+                Ok(revision) if revision >= first_own => return,
+                Ok(_) if self.source().exchange(request.clone()).await.is_ok() => return,
+                _ => self.host.sleep(self.host.config().unit).await,
+            }
         }
     }
 }

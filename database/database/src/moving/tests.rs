@@ -21,7 +21,7 @@ use super::*;
 use crate::auth::AuthVersion;
 use crate::change::{Change, Envelope};
 use crate::codec::Codec as _;
-use crate::move_state::{MoveChange, Order, Step};
+use crate::move_state::{HISTORY_TOPIC, MoveChange, Order, Step};
 use crate::node::{Done, Job, Node, Reply};
 use crate::replica::{Replica, ReplicaConfig};
 
@@ -328,6 +328,30 @@ fn a_revision_that_the_primary_has_made_twice_is_noticed() {
     assert_eq!(member.leader().check_overlap(2, &changes), Ok(()));
     changes[0].kv.value = "second".into();
     assert!(matches!(member.leader().check_overlap(2, &changes), Err(MoveError::Parted(_))));
+}
+
+#[test]
+fn only_the_same_revision_ends_a_parting() {
+    let member = Member::following();
+    let operation = Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
+    member.step(Step::Mirror { revision: 2, operation });
+    member.step(Step::Mirror { revision: 2, operation: Operation::Compact { revision: 2 } });
+    let same = feedback::history(&member.view().unwrap(), 2, 1).unwrap();
+    let deletion = [KeyChange { deleted: true, ..same[0].clone() }];
+    assert!(matches!(member.leader().check_overlap(2, &deletion), Err(MoveError::Parted(_))));
+    assert_eq!(member.leader().check_overlap(2, &[]), Ok(()));
+
+    member.step(Step::Note { topic: HISTORY_TOPIC.to_owned(), text: "parted".to_owned() });
+    assert!(matches!(member.leader().check_overlap(2, &[]), Err(MoveError::Parted(_))));
+    assert!(matches!(member.run(pin!(member.leader().reach(9))), Some(Err(MoveError::Parted(_)))));
+    assert_eq!(member.leader().check_overlap(2, &same), Ok(()));
+}
+
+#[test]
+fn an_etcd_that_has_skipped_a_billion_revisions_was_restored() {
+    let member = Member::following();
+    assert_eq!(member.leader().check_not_bumped(1_000_000), Ok(()));
+    assert!(matches!(member.leader().check_not_bumped(1_000_000_000), Err(MoveError::Parted(_))));
 }
 
 #[test]

@@ -151,7 +151,6 @@ impl<H: Host> Leader<'_, H> {
                 Phase::Following if self.is_standby() => self.catch_up().await?,
                 _ => self.check_copy_is_spare().await?,
             }
-            self.check_not_parted()?;
             let users = self.source().snapshot().await?.users;
             propose(self.host, epoch, &[Step::Users(users)]).await?;
         }
@@ -184,7 +183,7 @@ impl<H: Host> Leader<'_, H> {
             if !is_known {
                 return Err(MoveError::Obstacle("--follow names members of different clusters".to_owned()));
             }
-            self.reach(revision).await;
+            self.reach(revision).await?;
         }
         let (own, name) = (self.progress()?, self.name());
         if revision > own.revision {

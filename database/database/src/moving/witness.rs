@@ -10,7 +10,7 @@ use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
 use synod_storage::mvcc::{Store, StoreError, View};
 
-use super::host::{Host, MoveError};
+use super::host::{Host, MoveError, UNKNOWN_STEP};
 use super::leader::Leader;
 use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
@@ -81,13 +81,13 @@ impl<H: Host> Leader<'_, H> {
         let Some((in_step_at, _)) = in_step else { return Ok(()) };
         self.source_revision().await?;
         let witnessed_at = match self.exchange(own.state.epoch, &[Step::Witness(None)], false).await {
-            Err(error) if error.is_transient() => return Err(error),
-            answer => answer.ok().and_then(|primary| primary.witnessed_at),
+            Err(MoveError::Obstacle(text)) if text == UNKNOWN_STEP => None,
+            answer => answer?.witnessed_at,
         };
         if witnessed_at.is_some_and(|at| at.saturating_add(AGE_SECONDS_MAX) >= in_step_at) {
             return Ok(());
         }
-        Err(MoveError::Obstacle(format!(
+        Err(MoveError::Parted(format!(
             "the standby needs a new copy, but the primary cannot show that it has the same history: it was \
              restored, has lost its disks, or runs 0.1.4. {}",
             self.advice_for_last_copy(own.revision)

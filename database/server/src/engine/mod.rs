@@ -89,7 +89,7 @@ pub use join::{JoinError, check_founder, join, rejoin, serving_member, survivors
 pub use member::Member;
 pub use options::{MemberOptions, RevisionTimes, StoreFormat};
 #[doc(hidden)]
-pub use source::{Dial, FollowOptions, Login};
+pub use source::{Dial, DialError, FollowOptions, Login};
 pub use tasks::compactor::{AutoCompaction, auto_compact};
 pub use tasks::maintenance::COMPARE_EVERY;
 

@@ -25,6 +25,6 @@ pub trait MoveApi: Send + Sync {
     /// Why this member refuses changes in the present phase, if it does.
     fn refusal(&self) -> Option<&'static str>;
 
-    /// What keeps this cluster and the one that it follows or feeds from being in step.
+    /// What keeps this cluster from following another one, if it should.
     fn problem(&self) -> Option<String>;
 }

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use synod_cli_support::Failure;
 use synod_cli_support::input::read_file;
 use synod_client::{self as client, Endpoint, Options};
-use synod_server::engine::{Dial, FollowOptions, Login};
+use synod_server::engine::{Dial, DialError, FollowOptions, Login};
 use tonic::transport::Channel;
 
 use crate::config::serve::ServeConfig;
@@ -25,9 +25,17 @@ impl Dial for Member {
         &self.0.endpoints[0]
     }
 
-    fn connect(&self) -> BoxFuture<'_, Result<Channel, String>> {
+    fn connect(&self) -> BoxFuture<'_, Result<Channel, DialError>> {
         Box::pin(async {
-            Endpoint::all(&self.0).map_err(|it| it.message.unwrap_or_default())?[0].connect().await
+            let unreadable = |failure: Failure| DialError {
+                text: failure.message.unwrap_or_default(),
+                has_answered: false,
+            };
+            let endpoint = Endpoint::all(&self.0).map_err(unreadable)?.remove(0);
+            match endpoint.connect().await {
+                Ok(channel) => Ok(channel),
+                Err(text) => Err(DialError { text, has_answered: endpoint.answers_with_tls().await }),
+            }
         })
     }
 

@@ -67,19 +67,18 @@ fn a_standby_outlives_an_empty_primary() {
 fn only_the_same_history_replaces_a_copy() {
     let machine = Machine::new();
     let [primary, standby] = start_pair(&machine, "--standby");
-    drop((standby, primary));
-    let empty = machine.serve("", "--data-dir empty");
+    drop(standby);
     overtake(&machine);
     let standby = start_standby(&machine);
-    wait_for_status(&machine, "cannot show that it has the same history");
-    assert_is_kept(&machine);
-
-    drop((standby, empty));
-    let _primary = machine.serve("", "");
-    overtake(&machine);
-    let _standby = start_standby(&machine);
     wait_for_output(&machine, &format!("{THERE} get new --consistency s"), "new\n9\n");
     wait_until_in_step(&machine);
+
+    drop((standby, primary));
+    let _empty = machine.serve("", "--data-dir empty");
+    machine.ok("for n in $(seq 20); do synod put other $n; done; synod compaction --physical 21");
+    let _standby = start_standby(&machine);
+    wait_for_status(&machine, "cannot show that it has the same history");
+    assert_eq!(machine.ok(&format!("{THERE} get new --consistency s")), "new\n9\n");
 }
 
 // Guarantee (cluster): When etcd has used a revision again, no read mixes its two histories, and the
@@ -95,7 +94,7 @@ fn a_shadow_shows_one_history_and_keeps_the_other() {
     wait_for_status(&machine, "has made revision 4 a second time");
     assert_eq!(machine.ok(&format!("{THERE} get --prefix ''")), "new\n5\n");
     overtake(&machine);
-    machine.ok(&format!("{THERE} put new 10"));
+    machine.ok(&format!("{THERE} put new 10; {THERE} snapshot save kept"));
     drop(empty);
     assert!(machine.ok(&format!("{THERE} move switch --force")).contains("changes after revision 4"));
     assert_is_kept(&machine);

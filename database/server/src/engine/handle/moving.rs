@@ -127,6 +127,12 @@ impl MemberHandle {
         Ok(())
     }
 
+    /// Whether a view has a whole state that the source has lost, so that it is worth saving.
+    pub(super) fn is_last_copy_of_source(&self, view: &StoreView) -> Result<bool, RequestError> {
+        let state = self.shared.moving.is_active().then(|| MoveState::of(view)).transpose()?;
+        Ok(state.is_some_and(|state| state.parting().is_some() && state.may_lead_while_stale()))
+    }
+
     pub(super) fn watch_at_source(&self) -> WatchStream {
         let (handle, mut state) = (self.clone(), self.shared.moving.state.subscribe());
         let (stream, relay) = source::pass_on(async move { handle.source().current_member().await });

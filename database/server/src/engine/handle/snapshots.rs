@@ -48,7 +48,9 @@ impl MemberHandle {
         let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
         let view = self.shared.view()?;
-        self.check_copy(&view)?;
+        if !self.is_last_copy_of_source(&view)? {
+            self.check_copy(&view)?;
+        }
         let is_whole = held_keys_of(&*view)?.is_none();
         let lost = lost.map_or_else(|| Ok(SpanSet::default()), |lost| keys_of(&view, lost))?;
         let (pieces, receiver) = mpsc::channel(1);

@@ -34,9 +34,25 @@ pub trait Dial: fmt::Debug + Send + Sync {
     /// Its URL.
     fn name(&self) -> &str;
     /// A connection for gRPC, which is not replaced when it breaks.
-    fn connect(&self) -> BoxFuture<'_, Result<Channel, String>>;
+    fn connect(&self) -> BoxFuture<'_, Result<Channel, DialError>>;
     /// The text of `/metrics`.
     fn metrics(&self) -> BoxFuture<'_, Result<String, String>>;
+}
+
+/// Why no connection was made.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DialError {
+    /// The words for the operator.
+    pub text: String,
+    /// Whether the member has answered with TLS. Then it runs, and one side refuses a certificate.
+    pub has_answered: bool,
+}
+
+impl From<DialError> for MoveError {
+    fn from(DialError { text, has_answered }: DialError) -> MoveError {
+        if has_answered { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) }
+    }
 }
 
 /// A user of the source with the role root.
@@ -99,15 +115,14 @@ pub struct Connection {
 
 impl Connection {
     async fn open(member: Arc<dyn Dial>, all: &Connections) -> Result<Connection, MoveError> {
-        let channel = member.connect().await.map_err(error_of_dial)?;
+        let channel = member.connect().await?;
         let fields = Fields { version: all.version.parse().expect("it is ASCII"), token: None };
         let mut connection = Connection { member, status: Default::default(), channel, fields };
         if let Some(login) = &all.options.login {
             connection.log_in(&**login, all).await?;
         }
         let status = FullMaintenanceClient::new(connection.transport()).status(pb::StatusRequest {}).await;
-        // With TLS 1.3, the refusal of a client's certificate is the answer to its first request.
-        connection.status = status.map_err(error_of_first_call)?.into_inner();
+        connection.status = status.map_err(error_of)?.into_inner();
         if connection.status.is_learner {
             Err(MoveError::NotSent("it is a learner".to_owned()))
         } else {
@@ -131,9 +146,7 @@ impl Connection {
                     refusal = error_of(status);
                     continue;
                 }
-                response => {
-                    self.fields.token = response.map_err(error_of_first_call)?.into_inner().token.parse().ok()
-                }
+                response => self.fields.token = response.map_err(error_of)?.into_inner().token.parse().ok(),
             }
             *accepted() = Some(password);
             return Ok(());
@@ -147,10 +160,7 @@ impl Connection {
 
     /// Another connection to the member. A stream that is read slowly would block a shared one.
     pub async fn separate(&self) -> Result<Transport, MoveError> {
-        Ok(InterceptedService::new(
-            self.member.connect().await.map_err(MoveError::NotSent)?,
-            self.fields.clone(),
-        ))
+        Ok(InterceptedService::new(self.member.connect().await?, self.fields.clone()))
     }
 
     /// Whether its answer to a request for progress comes after the events that it vouches for.
@@ -307,24 +317,6 @@ impl Connections {
     fn lock(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Only a server that runs can refuse a certificate, or show one that is refused.
-fn error_of_dial(text: String) -> MoveError {
-    if is_about_certificate(&text) { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) }
-}
-
-fn error_of_first_call(status: Status) -> MoveError {
-    match error_of(status) {
-        MoveError::NotSent(text) | MoveError::Unavailable(text) => error_of_dial(text),
-        error => error,
-    }
-}
-
-/// The errors of TLS reach this module only as text.
-fn is_about_certificate(text: &str) -> bool {
-    let text = text.to_ascii_lowercase();
-    text.contains("certificate") || text.contains("unknownca")
 }
 
 pub fn error_of(status: Status) -> MoveError {

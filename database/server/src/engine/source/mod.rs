@@ -39,7 +39,7 @@ use synod_storage::mvcc::{
 use tonic::Code;
 
 use self::connection::{Connection, Connections};
-pub use self::connection::{Dial, FollowOptions, Login};
+pub use self::connection::{Dial, DialError, FollowOptions, Login};
 pub use self::spool::FileSpool;
 pub use self::watches::pass_on;
 use crate::api::errors;

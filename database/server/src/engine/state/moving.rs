@@ -68,9 +68,13 @@ impl Moving {
         self.lag.borrow().clone().unwrap_or_else(|| Err("the source was not asked yet".to_owned()))
     }
 
-    /// The first thing that keeps this cluster and its source from being in step.
+    /// The first thing that keeps this cluster from following its source. A cluster that leads
+    /// serves its clients whatever becomes of the way back.
     pub fn problem(&self) -> Option<String> {
         let state = self.is_active().then(|| Arc::clone(&self.state.borrow()))?;
+        if matches!(state.phase.at_rest(), Phase::Leading) {
+            return None;
+        }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
         // The notes of a copy tell its progress.
         let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying);
