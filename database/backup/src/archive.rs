@@ -49,8 +49,8 @@ impl Unread {
 /// Why a snapshot was not fetched.
 pub enum Unfetched {
     Damaged(Failure),
-    /// No private key fits.
-    Locked(Failure),
+    /// No private key fits, or the store does not hand it out, as from a class for archives.
+    Withheld(Failure),
     Failed(Failure),
 }
 
@@ -141,8 +141,9 @@ impl Archive {
                 Unfetched::Damaged(damaged_snapshot(file, &error))
             }
             io::ErrorKind::PermissionDenied => {
-                Unfetched::Locked(Failure::usage(format!("{}: {error}", file.path)))
+                Unfetched::Withheld(Failure::usage(format!("{}: {error}", file.path)))
             }
+            io::ErrorKind::NotFound => Unfetched::Withheld(Failure::unreachable(error.to_string())),
             _ => failed(error),
         })
     }
@@ -179,7 +180,16 @@ impl Read for Download<'_> {
         if part.is_empty() && *at < file.bytes {
             let (path, range) = (file.path.as_str().into(), *at..file.bytes.min(*at + PART_BYTES));
             *at = range.end;
-            let failed = |error| io::Error::other(target.failure(error).message.unwrap_or_default());
+            let failed = |error| {
+                // These answers concern one file, so another snapshot may still be read.
+                let kind = match error {
+                    object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. } => {
+                        io::ErrorKind::NotFound
+                    }
+                    _ => io::ErrorKind::Other,
+                };
+                io::Error::new(kind, target.failure(error).message.unwrap_or_default())
+            };
             *part = runtime.block_on(target.store().get_range(&path, range)).map_err(failed)?;
         }
         part.reader().read(out)

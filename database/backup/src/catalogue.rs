@@ -4,12 +4,14 @@
 //! line-0001-5c1f09a2b7e4d630/                       a line of history: its number and its id
 //!     snapshot-REVISION-INDEX-TIME
 //!     lacks-REVISION-INDEX-TIME                     the keys that a damaged member left out of it
-//!     damaged-REVISION-INDEX-TIME                   a verification has failed in it or after it
+//!     size-REVISION-INDEX-TIME-BYTES                its size when it was written or verified
+//!     damaged-REVISION-INDEX-TIME                   it cannot be read, or gives other keys
+//!     broken-REVISION-INDEX-TIME                    a piece before the next snapshot is damaged
 //!     renew-REVISION-INDEX-TIME                     an operator asks for a newer one
 //!     changes-REVISION-INDEX-REVISION-INDEX-TIME    a piece, from one position to another
 //!     hash-REVISION-COMPACTED-HASH
 //!     verified-TIME
-//!     settings-SERIAL-KEEP-KEYS-INDEX               see `Settings`
+//!     settings-SERIAL-KEEP-KEYS-INDEX-TIME-SHARED   see `Settings`
 //! ```
 //!
 //! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may
@@ -80,12 +82,18 @@ pub struct Settings {
     pub keys: u64,
     /// The index from which all files have these keys.
     pub keys_since: u64,
+    /// When the line began. Pruning removes the files that would show it.
+    pub began_millis: u64,
+    /// Whether its writer goes on beside an earlier line that grows.
+    pub is_shared: bool,
 }
 
 /// An empty file that says something about a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
+    Size(u64),
     Damaged,
+    Broken,
     Renew,
 }
 
@@ -155,16 +163,28 @@ impl Line {
             ("lacks", &[revision, index, millis]) => {
                 self.lacks.push(file(at(revision, index), at(revision, index), millis));
             }
-            ("damaged" | "renew", &[revision, index, millis]) => {
-                let note = if kind == "renew" { Note::Renew } else { Note::Damaged };
+            ("size", &[revision, index, millis, size]) => {
+                let note = Note::Size(size.unsigned_abs());
                 self.notes.push((note, file(at(revision, index), at(revision, index), millis)));
             }
-            ("settings", &[serial, keep_millis, keys, keys_since]) => self.all_settings.push(Settings {
-                serial: serial.unsigned_abs(),
-                keep_millis: keep_millis.unsigned_abs(),
-                keys: keys.unsigned_abs(),
-                keys_since: keys_since.unsigned_abs(),
-            }),
+            ("damaged" | "broken" | "renew", &[revision, index, millis]) => {
+                let note = match kind {
+                    "damaged" => Note::Damaged,
+                    "broken" => Note::Broken,
+                    _ => Note::Renew,
+                };
+                self.notes.push((note, file(at(revision, index), at(revision, index), millis)));
+            }
+            ("settings", &[serial, keep_millis, keys, keys_since, began_millis, shared]) => {
+                self.all_settings.push(Settings {
+                    serial: serial.unsigned_abs(),
+                    keep_millis: keep_millis.unsigned_abs(),
+                    keys: keys.unsigned_abs(),
+                    keys_since: keys_since.unsigned_abs(),
+                    began_millis: began_millis.unsigned_abs(),
+                    is_shared: shared != 0,
+                });
+            }
             ("changes", &[after, first, until, last, millis]) => {
                 self.pieces.push(file(at(after, first), at(until, last), millis));
             }
@@ -195,33 +215,63 @@ impl Line {
         self.lacks.iter().find(|list| list.to == snapshot.to && list.millis == snapshot.millis)
     }
 
-    pub fn note_path(&self, note: Note, snapshot: &File) -> String {
-        let kind = match note {
-            Note::Damaged => "/damaged-",
-            Note::Renew => "/renew-",
-        };
-        self.snapshot_path(snapshot.to, snapshot.millis, false).replace("/snapshot-", kind)
+    pub fn note_path(&self, note: Note, at: Position, millis: u64) -> String {
+        let path = |kind| self.snapshot_path(at, millis, false).replace("/snapshot-", kind);
+        match note {
+            Note::Size(bytes) => format!("{}-{bytes}", path("/size-")),
+            Note::Damaged => path("/damaged-"),
+            Note::Broken => path("/broken-"),
+            Note::Renew => path("/renew-"),
+        }
     }
 
     fn notes_of(&self, at: Position, millis: u64) -> impl Iterator<Item = &(Note, File)> {
         self.notes.iter().filter(move |(_, file)| file.to == at && file.millis == millis)
     }
 
+    pub fn has_note(&self, snapshot: &File, wanted: Note) -> bool {
+        self.notes_of(snapshot.to, snapshot.millis).any(|(note, _)| *note == wanted)
+    }
+
+    /// Whether the snapshot itself is known to be damaged, whatever the pieces after it are.
     pub fn is_damaged(&self, snapshot: &File) -> bool {
-        self.notes_of(snapshot.to, snapshot.millis).any(|(note, _)| *note == Note::Damaged)
+        let shows_damage = |note: Note| match note {
+            Note::Size(bytes) => bytes != snapshot.bytes,
+            Note::Damaged => true,
+            Note::Broken | Note::Renew => false,
+        };
+        snapshot.bytes == 0
+            || self.notes_of(snapshot.to, snapshot.millis).any(|(note, _)| shows_damage(*note))
+    }
+
+    /// Whether other files may be deleted on its strength. Snapshots of 0.1.4 have no known size
+    /// until they are verified.
+    pub fn is_whole(&self, snapshot: &File) -> bool {
+        self.has_note(snapshot, Note::Size(snapshot.bytes)) && !self.is_damaged(snapshot)
     }
 
     /// Whether a newer snapshot than this one was asked for.
     pub fn wants_successor(&self, at: Position, millis: u64) -> bool {
-        self.notes_of(at, millis).next().is_some()
+        self.notes_of(at, millis).any(|(note, _)| *note == Note::Renew)
+    }
+
+    /// The time at which it began, as far as that is known; 0 if it is not.
+    pub fn began_millis(&self) -> u64 {
+        let stored = self.settings().map(|settings| settings.began_millis);
+        stored.into_iter().chain(self.snapshots.first().map(|file| file.millis)).min().unwrap_or(0)
     }
 
     pub fn settings(&self) -> Option<Settings> {
         self.all_settings.last().copied()
     }
 
-    pub fn settings_path(&self, Settings { serial, keep_millis, keys, keys_since }: Settings) -> String {
-        format!("{}/settings-{serial}-{keep_millis}-{keys}-{keys_since}", self.folder())
+    pub fn settings_path(&self, settings: Settings) -> String {
+        let Settings { serial, keep_millis, keys, keys_since, began_millis, is_shared } = settings;
+        let shared = u8::from(is_shared);
+        format!(
+            "{}/settings-{serial}-{keep_millis}-{keys}-{keys_since}-{began_millis}-{shared}",
+            self.folder()
+        )
     }
 
     /// Whether its last writer has encrypted.
@@ -248,7 +298,9 @@ impl Line {
         let has_keys = self.is_sealed_with(keys)
             && newest.is_encrypted() == (keys != 0)
             && !self.has_earlier_keys(newest);
-        let is_sound = !self.is_damaged(newest) && self.chain(newest.to, 0).beyond.is_none();
+        let is_sound = !self.is_damaged(newest)
+            && !self.has_note(newest, Note::Broken)
+            && self.chain(newest.to, 0).beyond.is_none();
         (has_keys && is_sound).then_some(newest)
     }
 
@@ -370,15 +422,15 @@ impl Line {
         let first_recent = self.snapshots.iter().find(|file| is_recent(file));
         let is_old =
             |file: &File| file.millis <= since && first_recent.is_none_or(|recent| file.to <= recent.to);
-        // An earlier snapshot may be the last copy of what a later one lacks.
-        let is_usable = |file: &File| is_old(file) && !self.is_damaged(file);
-        let oldest_needed = self.last_complete(is_old).or_else(|| self.snapshots.iter().rposition(is_usable));
-        let Some(count) = oldest_needed else { return Vec::new() };
+        let is_usable = |file: &File| is_old(file) && self.is_whole(file);
+        let Some(count) = self.oldest_needed(is_usable) else { return Vec::new() };
         let snapshots = &self.snapshots[..count];
-        let base = self.snapshots[count].to;
+        let kept = &self.snapshots[count];
+        let base = kept.to;
         let lacks = snapshots.iter().filter_map(|file| self.lacks_of(file));
-        let notes =
-            snapshots.iter().flat_map(|file| self.notes_of(file.to, file.millis)).map(|(_, file)| file);
+        // An upload that has failed at its end leaves a note without a snapshot.
+        let notes = self.notes.iter().map(|(_, file)| file);
+        let notes = notes.filter(|file| (file.to, file.millis) < (kept.to, kept.millis));
         // The last piece shows a writer where to continue.
         let pieces = &self.pieces[..self.pieces.len().saturating_sub(1)];
         let pieces = pieces.iter().filter(|file| base.covers(file.to) && !is_recent(file));
@@ -387,6 +439,17 @@ impl Line {
         let verified = self.verified.iter().rev().skip(1).map(|it| self.verified_path(*it));
         let files = snapshots.iter().chain(lacks).chain(notes).chain(pieces);
         files.map(|file| file.path.clone()).chain(hashes).chain(verified).collect()
+    }
+
+    /// The rank of the first snapshot that stays, if one `is_usable` in the place of earlier ones.
+    fn oldest_needed(&self, is_usable: impl Fn(&File) -> bool) -> Option<usize> {
+        if let Some(rank) = self.last_complete(&is_usable) {
+            return Some(rank);
+        }
+        // Even a damaged snapshot may be the last copy of what the later ones lack.
+        let usable = self.snapshots.iter().rposition(is_usable)?;
+        let complete = self.snapshots[..usable].iter().position(|file| self.lacks_of(file).is_none());
+        Some(complete.unwrap_or(usable))
     }
 }
 
@@ -416,10 +479,20 @@ mod tests {
 
     fn line_of(snapshots: &[u64], pieces: &[(u64, u64)]) -> Line {
         let line = Line { number: 1, id: 7, ..Line::default() };
+        let sizes = snapshots.iter().map(|step| line.note_path(Note::Size(1), at(*step), step * 1_000));
         let snapshots = snapshots.iter().map(|step| line.snapshot_path(at(*step), step * 1_000, false));
         let pieces = pieces.iter().map(|(from, to)| line.piece_path(at(*from), at(*to), to * 1_000, true));
         let strays = ["notes.txt", "line-1-7/changes-1-2", "line-1-7/snapshot-1-1-1#3"].map(String::from);
-        lines(snapshots.chain(pieces).chain(strays).map(|path| (path, 1))).remove(0)
+        lines(snapshots.chain(sizes).chain(pieces).chain(strays).map(|path| (path, 1))).remove(0)
+    }
+
+    fn add_note(line: &mut Line, note: Note, rank: usize) {
+        line.notes.push((note, line.snapshots[rank].clone()));
+    }
+
+    fn expired_snapshots(line: &Line, since: u64) -> usize {
+        let expired = line.expired(since, 10_000);
+        line.snapshots.iter().filter(|file| expired.contains(&file.path)).count()
     }
 
     /// The last step that a restore reaches from the one at `start`.
@@ -466,8 +539,11 @@ mod tests {
         line.lacks = lines([(path, 1)]).remove(0).lacks;
         assert_eq!(
             line.expired(9_001, 10_000),
-            [line.snapshots[0].path.clone(), line.pieces[0].path.clone()]
+            [&line.snapshots[0], &line.notes[0].1, &line.pieces[0]].map(|file| file.path.clone())
         );
+        add_note(&mut line, Note::Damaged, 0);
+        add_note(&mut line, Note::Damaged, 1);
+        assert_eq!(expired_snapshots(&line, 9_001), 0);
     }
 
     // Guarantee (recovery): A snapshot that a verification has found damaged, or that a wrong clock
@@ -475,12 +551,13 @@ mod tests {
     #[test]
     fn a_damaged_or_misdated_snapshot_replaces_none() {
         let mut line = line_of(&[2, 4], &[]);
-        assert_eq!(line.expired(5_000, 9_000), [line.snapshots[0].path.clone()]);
-        line.notes = lines([(line.note_path(Note::Damaged, &line.snapshots[1]), 0)]).remove(0).notes;
+        assert_eq!(expired_snapshots(&line, 5_000), 1);
+        add_note(&mut line, Note::Damaged, 1);
         assert!(line.expired(5_000, 9_000).is_empty());
 
         let mut line = line_of(&[2, 4], &[]);
         line.snapshots[1].millis = 0;
+        add_note(&mut line, Note::Size(1), 1);
         assert!(line.expired(1_000, 9_000).is_empty());
     }
 
@@ -491,6 +568,19 @@ mod tests {
         line.pieces[0].millis = 3_600_000;
         assert_eq!(line.ranges()[0].1.millis, 9_000);
         assert_eq!(line.millis(), 9_000);
-        assert_eq!(line.expired(5_000, 9_000).len(), 3);
+        assert_eq!(line.expired(5_000, 9_000).len(), 4);
+    }
+
+    // Guarantee (recovery): A snapshot makes an earlier one expire only if it has the size with
+    // which it was written.
+    #[test]
+    fn a_snapshot_of_another_or_an_unknown_size_replaces_none() {
+        let mut line = line_of(&[2, 4], &[]);
+        line.snapshots[1].bytes = 7;
+        assert!(line.is_damaged(&line.snapshots[1]));
+        assert_eq!(expired_snapshots(&line, 5_000), 0);
+        line.notes.clear();
+        assert!(!line.is_damaged(&line.snapshots[1]));
+        assert_eq!(expired_snapshots(&line, 5_000), 0);
     }
 }

@@ -111,7 +111,8 @@ fn ask_for_snapshot(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     let mut numbers = Vec::new();
     for line in newest(&lines) {
         let snapshot = line.snapshots.last().expect("a selected line has a snapshot");
-        archive.runtime.block_on(archive.target.put(&line.note_path(Note::Renew, snapshot), Vec::new()))?;
+        let path = line.note_path(Note::Renew, snapshot.to, snapshot.millis);
+        archive.runtime.block_on(archive.target.put(&path, Vec::new()))?;
         numbers.push(line.number);
     }
     if is_json {
@@ -126,7 +127,7 @@ fn bytes_of(files: &[File]) -> u64 {
     files.iter().map(|file| file.bytes).sum()
 }
 
-fn describe(line: &Line) -> String {
+pub(crate) fn describe(line: &Line) -> String {
     let verified = line
         .verified
         .last()
@@ -154,8 +155,13 @@ fn describe(line: &Line) -> String {
     }
     for snapshot in line.snapshots.iter().filter(|snapshot| line.is_damaged(snapshot)) {
         let revision = snapshot.to.revision;
-        text +=
-            &format!("  A verification has found damage in or after the snapshot of revision {revision}.\n");
+        text += &format!("  A check has found damage in the snapshot of revision {revision}.\n");
+    }
+    for snapshot in line.snapshots.iter().filter(|snapshot| line.has_note(snapshot, Note::Broken)) {
+        let revision = snapshot.to.revision;
+        text += &format!(
+            "  A check has found damage in the changes after the snapshot of revision {revision}.\n"
+        );
     }
     text
 }

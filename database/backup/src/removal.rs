@@ -10,6 +10,7 @@ use synod_ctl::shard::confirm;
 
 use crate::archive::Archive;
 use crate::catalogue::Line;
+use crate::commands::describe;
 use crate::output::{print, time_and_age};
 use crate::target::Proof;
 
@@ -36,12 +37,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     let lines = archive.lines()?;
     let (line, proof) = check(&lines, arguments.line, now_millis())?;
     if !is_json {
-        let end = if line.is_empty() {
-            String::new()
-        } else {
-            format!(", and ends at {}", time_and_age(line.millis()))
-        };
-        print(&format!("Line {} has {}{end}.\n", line.number, size(line.bytes())))?;
+        print(&preview(&lines, line))?;
     }
     if !arguments.dry_run {
         if !arguments.yes {
@@ -57,6 +53,22 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
         print(&format!("Removed line {}.\n", line.number))?;
     }
     Ok(Exit::Fine)
+}
+
+fn preview(lines: &[Line], line: &Line) -> String {
+    let end = if line.is_empty() {
+        String::new()
+    } else {
+        format!(", and ends at {}", time_and_age(line.millis()))
+    };
+    let mut text = format!("Line {} has {}{end}.\n", line.number, size(line.bytes()));
+    let others = Vec::from_iter(lines.iter().filter(|other| other.id != line.id));
+    if others.iter().all(|other| other.millis() < line.millis()) {
+        text += "It is the most recently written line, so no other has its last changes.\n";
+    }
+    text += "This remains:\n";
+    text.extend(others.into_iter().map(describe));
+    text
 }
 
 /// The line with a number, if it has ended and is not the last copy.
@@ -76,11 +88,14 @@ fn check(lines: &[Line], number: u64, now: u64) -> Result<(&Line, Proof), Failur
             time_and_age(line.millis())
         )));
     }
-    let complete = |other: &Line| Some(other.snapshots[other.last_complete(|_| true)?].path.clone());
+    let complete = |other: &Line| {
+        let rank = other.last_complete(|file| other.is_whole(file))?;
+        Some(other.snapshots[rank].path.clone())
+    };
     let other_snapshot = lines.iter().filter(|other| other.id != line.id).find_map(complete).ok_or_else(|| {
         Failure::refused(format!(
-            "no other line has a complete snapshot, so line {number} stays. To end the whole backup, delete \
-             the target by hand"
+            "no other line has a snapshot that is known to be complete and whole, so line {number} stays. \
+             `synod backup verify` checks them. To end the whole backup, delete the target by hand"
         ))
     })?;
     Ok((line, Proof::Dismissed { other_snapshot }))
@@ -95,10 +110,14 @@ mod tests {
     // the last one that can be restored.
     #[test]
     fn only_an_ended_line_beside_another_is_removed() {
-        let files = ["line-1-a/snapshot-1-1-1000", "line-2-b/snapshot-1-1-900000"];
-        let lines = lines(files.map(|path| (path.to_owned(), 1)));
+        let files =
+            ["line-1-a/snapshot-1-1-1000", "line-2-b/snapshot-1-1-900000", "line-2-b/size-1-1-900000-1"];
+        let mut lines = lines(files.map(|path| (path.to_owned(), 1)));
         assert!(check(&lines, 1, 1_000_000).is_ok());
         assert!(check(&lines, 2, 1_000_000).is_err());
         assert!(check(&lines[..1], 1, 1_000_000).is_err());
+        assert!(preview(&lines, &lines[1]).contains("its last changes.\nThis remains:\nLine 1: 1 snapshot"));
+        lines[1].snapshots[0].bytes = 0;
+        assert!(check(&lines, 1, 1_000_000).is_err());
     }
 }

@@ -174,7 +174,7 @@ impl Target {
             return Ok(());
         }
         Err(Failure::unreachable(format!(
-            "{} is on another file system than before: mount it again, or restart the writer to begin anew",
+            "{} is on another file system than before: mount it again, or begin anew with --new-line",
             self.name
         )))
     }

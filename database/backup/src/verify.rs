@@ -50,8 +50,10 @@ struct Finding {
     /// The revisions at which the hash was the cluster's.
     equal: Vec<Revision>,
     problems: Vec<String>,
-    /// Whether a restore that begins at this snapshot would fail or give other keys.
+    /// Whether the snapshot cannot be read, or gives other keys.
     is_damaged: bool,
+    /// Whether a piece after it is damaged.
+    is_broken: bool,
 }
 
 pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
@@ -71,7 +73,10 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
             match verify(&archive, line, (snapshot, next), &arguments.directory, &mut finding) {
                 Err(failure) if failure.exit == Exit::Bad => {
                     // A piece whose key was not given may be sound.
-                    finding.is_damaged |= !lacks_key(&failure);
+                    if !lacks_key(&failure) {
+                        finding.is_damaged |= finding.reached.is_none();
+                        finding.is_broken = finding.reached.is_some();
+                    }
                     finding.problems.extend(failure.message);
                 }
                 // The loss of an earlier key must not keep the later files from being verified.
@@ -80,8 +85,8 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
                 }
                 result => result?,
             }
-            if finding.is_damaged {
-                leave_note(&archive, &line.note_path(Note::Damaged, snapshot));
+            for note in finding.notes(snapshot).into_iter().filter(|note| !line.has_note(snapshot, *note)) {
+                leave_note(&archive, &line.note_path(note, snapshot.to, snapshot.millis));
             }
             if !is_json {
                 print(&finding.describe(line, snapshot))?;
@@ -186,7 +191,7 @@ fn lacks_key(failure: &Failure) -> bool {
 
 fn unpack(archive: &Archive, snapshot: &File, scratch: &Path) -> Result<Founding<FjallKv>, Failure> {
     let path = archive.snapshot(snapshot, scratch).map_err(|unfetched| match unfetched {
-        Unfetched::Damaged(failure) | Unfetched::Locked(failure) | Unfetched::Failed(failure) => failure,
+        Unfetched::Damaged(failure) | Unfetched::Withheld(failure) | Unfetched::Failed(failure) => failure,
     })?;
     snapshot_file::unpack(&path, scratch).map_err(|error| match error {
         RestoreError::NoCopy { found, .. } => damaged_snapshot(snapshot, &found),
@@ -202,6 +207,16 @@ fn leave_note(archive: &Archive, path: &str) {
 }
 
 impl Finding {
+    fn notes(&self, snapshot: &File) -> Vec<Note> {
+        let mut notes = Vec::from_iter(self.is_broken.then_some(Note::Broken));
+        if self.is_damaged {
+            notes.push(Note::Damaged);
+        } else if self.reached.is_some() {
+            notes.push(Note::Size(snapshot.bytes));
+        }
+        notes
+    }
+
     fn describe(&self, line: &Line, snapshot: &File) -> String {
         let (number, first) = (line.number, snapshot.to.revision);
         let compared = self.equal.last().map_or_else(

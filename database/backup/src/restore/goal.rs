@@ -3,7 +3,7 @@
 use synod_client::moment::format_time;
 use synod_storage::mvcc::Revision;
 
-use crate::catalogue::{File, Line};
+use crate::catalogue::{File, Line, Note};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Goal {
@@ -39,8 +39,17 @@ impl Goal {
         let newest =
             line.snapshots.iter().rfind(|file| self.follows(file)).ok_or_else(|| begins_later(line))?;
         let complete = line.last_complete(|file| self.follows(file)).map(|rank| &line.snapshots[rank]);
-        let mut candidates = complete.into_iter().chain([newest]);
-        candidates.find(|file| self.is_reached(line, file)).ok_or_else(|| ends_earlier(line, newest))
+        // The way from an earlier snapshot must not lead through a piece that is known as damaged.
+        let is_blocked = complete.is_some_and(|complete| {
+            let mut passed = line.snapshots.iter().filter(|file| (complete.to..newest.to).contains(&file.to));
+            passed.any(|file| line.has_note(file, Note::Broken))
+        });
+        let candidates = if is_blocked { [Some(newest), complete] } else { [complete, Some(newest)] };
+        candidates
+            .into_iter()
+            .flatten()
+            .find(|file| self.is_reached(line, file))
+            .ok_or_else(|| ends_earlier(line, newest))
     }
 
     fn follows(&self, snapshot: &File) -> bool {

@@ -117,7 +117,7 @@ impl Restore {
                     }
                     Err(failure) => self.damage(&path).ok_or(failure)?,
                 },
-                Err(Unfetched::Damaged(failure) | Unfetched::Locked(failure)) => failure,
+                Err(Unfetched::Damaged(failure) | Unfetched::Withheld(failure)) => failure,
                 Err(Unfetched::Failed(failure)) => return Err(failure),
             };
             unusable.push(failure);

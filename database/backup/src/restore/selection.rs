@@ -62,7 +62,7 @@ pub fn newest(lines: &[Line]) -> Vec<&Line> {
     // members that have come back empty.
     let is_replaced = |line: &Line| {
         line.number < highest.number
-            && line.millis() <= highest.snapshots[0].millis
+            && line.millis() <= highest.began_millis()
             && line.last_revision() <= highest.last_revision()
     };
     others.iter().filter(|line| !is_replaced(line)).chain([highest]).collect()
@@ -94,5 +94,15 @@ mod tests {
         assert_eq!(default_of("line-2-b/snapshot-1000000020-1-3000"), None);
         assert_eq!(default_of("line-2-b/snapshot-1-1-6000"), None);
         assert_eq!(default_of("line-1-b/snapshot-60-60-6000"), None);
+    }
+
+    #[test]
+    fn a_drill_does_not_become_the_default_by_pruning() {
+        let files = [
+            "line-1-a/snapshot-50-50-5000",
+            "line-2-b/snapshot-1000000020-1-6000",
+            "line-2-b/settings-1-1000-0-0-3000-0",
+        ];
+        assert!(choose(&lines(files.map(|path| (path.to_owned(), 1))), None).is_err());
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! The leader's marks decide, as they do in the cluster. The times in the names of files only say
 //! where to begin reading, since they may be from the wrong clock of another member.
+//!
+//! After a clock has gone back, the names cross a time more than once. A crossing in a small step
+//! counts before one in a leap. If that leaves a doubt, the operator must give a revision.
 
 use synod_cli_support::note;
 use synod_client::moment::format_time;
+use synod_client::words::listed;
 use synod_database::backup::Frame;
 use synod_database::times::Mark;
 use synod_storage::mvcc::Revision;
@@ -17,6 +21,8 @@ use crate::catalogue::{File, Line, SKEW_MILLIS_MAX};
 const MARK_DELAY_MILLIS: u64 = 2_000;
 /// Changes without any mark for this long show that the cluster records no times.
 const UNMARKED_MILLIS_MAX: u64 = 60_000;
+/// A running writer stores a piece within this time, also for an idle cluster.
+const STEP_MILLIS_MAX: u64 = 120_000;
 
 /// What the frames around a time say about it.
 #[derive(Default)]
@@ -26,23 +32,85 @@ struct Evidence {
     early: Option<Mark>,
     /// The first mark after that one.
     late: Option<Mark>,
-    /// The last revision that a member had at the time, by its own clock.
-    seen: Option<Revision>,
+    /// The time of the frame that has brought the late mark.
+    late_frame_millis: u64,
+    /// The revisions that a member had up to the time, by its own clock.
+    seen: Vec<Mark>,
+    /// The last revision before a clock went back, after it had passed the time.
+    ceiling: Option<Revision>,
+    /// The last and the highest reading of the clock up to the time.
+    last_millis: u64,
+    highest_millis: u64,
 }
 
 /// The goal for a time, or why the line lacks it.
 pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, String> {
     let pieces = line.distinct_pieces();
-    let start = pieces.iter().rposition(|piece| piece.millis <= millis).map_or(0, |rank| rank + 1);
-    let (before, after) = pieces.split_at(start);
+    let all = crossings(&pieces, millis);
+    let is_small = |rank: &usize| {
+        let before = pieces[..*rank].last().copied().or(line.snapshots.first());
+        let step = before.zip(pieces.get(*rank)).map(|(before, after)| before.millis..after.millis);
+        step.is_some_and(|step| step.contains(&millis) && step.end - step.start <= STEP_MILLIS_MAX)
+    };
+    let mut likely = Vec::from_iter(all.iter().copied().filter(is_small));
+    if likely.is_empty() {
+        // A line that begins after the time has not crossed it there.
+        let begins_later = all.len() > 1 && line.snapshots.first().is_none_or(|file| file.millis > millis);
+        likely.extend(all.iter().filter(|rank| **rank > 0 || !begins_later));
+    }
+    let mut goals = Vec::new();
+    for rank in &likely {
+        goals.push(resolve_at(archive, line, &pieces, *rank, millis)?);
+    }
+    goals.dedup_by_key(|goal| goal.revision);
+    let time = format_time(millis);
+    let [goal] = goals[..] else {
+        let revisions = listed(&Vec::from_iter(goals.iter().map(|goal| goal.revision.to_string())));
+        return Err(format!(
+            "a clock has gone back, so the revisions {revisions} each have the time {time}: give a revision"
+        ));
+    };
+    if likely.len() < all.len() {
+        note!(
+            "Warning: a clock has leapt across {time}. This is the moment at which it ran through that time."
+        );
+    }
+    Ok(goal)
+}
+
+/// The ranks at which the names of the pieces pass a time. There is at least one.
+fn crossings(pieces: &[&File], millis: u64) -> Vec<usize> {
+    let is_crossing = |rank: &usize| {
+        pieces[..*rank].last().is_none_or(|piece| piece.millis <= millis)
+            && pieces.get(*rank).is_none_or(|piece| piece.millis > millis)
+    };
+    (0..=pieces.len()).filter(is_crossing).collect()
+}
+
+/// The goal for a time that lies before the piece with this rank.
+fn resolve_at(
+    archive: &Archive,
+    line: &Line,
+    pieces: &[&File],
+    rank: usize,
+    millis: u64,
+) -> Result<Goal, String> {
+    let (before, after) = pieces.split_at(rank);
     let mut evidence = Evidence { millis, ..Evidence::default() };
+    for piece in before {
+        evidence.read_clock(piece.millis);
+    }
     evidence.read_on(archive, after)?;
+    if evidence.last_millis + SKEW_MILLIS_MAX < evidence.highest_millis {
+        return Err(format!(
+            "a clock went back after {}, so no revision is known for {}: give an earlier time, or a revision",
+            format_time(evidence.highest_millis),
+            format_time(millis)
+        ));
+    }
     let unread = evidence.read_back(archive, before);
 
-    let mut revision = evidence.early.map(|mark| mark.revision);
-    if evidence.late.is_none() {
-        revision = revision.max(evidence.seen);
-    }
+    let revision = evidence.early.map(|mark| mark.revision).max(evidence.unmarked());
     // The marks before a line's first snapshot are in no piece.
     let snapshot = line.snapshots.iter().rfind(|file| file.millis <= millis && evidence.admits(file));
     if let Some((piece, problem)) = unread
@@ -51,21 +119,15 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
         return Err(problem);
     }
     let revision = revision.max(snapshot.map(|file| file.to.revision)).ok_or_else(|| begins_later(line))?;
-    if let Some(ahead) = before.iter().find(|piece| piece.millis > millis.saturating_add(SKEW_MILLIS_MAX)) {
-        note!(
-            "Warning: a clock has gone back, so {} may have occurred twice. This is the later one; the \
-             earlier one is at about revision {}.",
-            format_time(millis),
-            ahead.from.revision
-        );
-    }
-    Ok(Goal { revision, time: Some(Time { millis, passed_at: evidence.late.map(|mark| mark.revision) }) })
+    let passed_at = evidence.late.map(|mark| mark.revision).or(evidence.ceiling);
+    Ok(Goal { revision, time: Some(Time { millis, passed_at }) })
 }
 
 impl Evidence {
     /// Reads up to the first late mark.
     fn read_on(&mut self, archive: &Archive, pieces: &[&File]) -> Result<(), String> {
         let mut first_change = None;
+        let mut has_passed = false;
         for (rank, (piece, frames)) in pieces.iter().zip(archive.read(pieces)).enumerate() {
             let frames = match frames {
                 Ok(frames) => frames,
@@ -74,10 +136,17 @@ impl Evidence {
                 Err(_) => break,
             };
             for frame in &frames {
+                if has_passed && frame.millis + SKEW_MILLIS_MAX < self.millis {
+                    self.ceiling = Some(frame.after);
+                    return Ok(());
+                }
+                has_passed |= frame.millis > self.millis && frame.millis - self.millis <= STEP_MILLIS_MAX;
+                self.read_clock(frame.millis);
                 self.see(frame);
                 for mark in &frame.marks {
                     if mark.millis > self.millis {
                         self.late = Some(*mark);
+                        self.late_frame_millis = frame.millis;
                         return Ok(());
                     }
                     self.early = Some(*mark);
@@ -110,8 +179,12 @@ impl Evidence {
                         return None;
                     }
                     self.late = Some(*mark);
+                    self.late_frame_millis = frame.millis;
                 }
-                if self.lacks_marks(frame, &mut first_change) {
+                let is_long_unmarked = frame.until > frame.after
+                    && frame.millis <= self.millis
+                    && frame.millis + UNMARKED_MILLIS_MAX < self.late_frame_millis;
+                if is_long_unmarked || self.lacks_marks(frame, &mut first_change) {
                     return None;
                 }
             }
@@ -119,10 +192,28 @@ impl Evidence {
         None
     }
 
+    fn read_clock(&mut self, millis: u64) {
+        if millis <= self.millis {
+            self.last_millis = millis;
+            self.highest_millis = self.highest_millis.max(millis);
+        }
+    }
+
     fn see(&mut self, frame: &Frame) {
         if frame.millis <= self.millis {
-            self.seen = self.seen.max(Some(frame.revision));
+            self.seen.push(Mark { millis: frame.millis, revision: frame.revision });
         }
+    }
+
+    /// The last revision that was seen in time, and for which the late mark does not speak. The
+    /// delay is taken between two frames, so that an error of their clock cancels out.
+    fn unmarked(&self) -> Option<Revision> {
+        let is_unmarked = |seen: &&Mark| {
+            self.late.is_none_or(|late| {
+                seen.revision <= late.revision && seen.millis + MARK_DELAY_MILLIS < self.late_frame_millis
+            })
+        };
+        self.seen.iter().filter(is_unmarked).map(|seen| seen.revision).max()
     }
 
     /// Whether further reading is useless. `first_change` is the time of the first that was read.
@@ -135,8 +226,8 @@ impl Evidence {
 
     /// Whether the marks agree that a snapshot has nothing from after the time.
     fn admits(&self, snapshot: &File) -> bool {
-        let Some(late) = self.late else { return true };
         let revision = snapshot.to.revision;
+        let Some(late) = self.late else { return self.ceiling.is_none_or(|ceiling| revision <= ceiling) };
         if late.millis <= self.millis.saturating_add(MARK_DELAY_MILLIS) {
             return revision <= late.revision;
         }
@@ -161,16 +252,20 @@ mod tests {
     }
 
     /// The revisions of some seconds, in a backup where second `n` has made revision `n`. Its
-    /// member's clock is off by `error` seconds.
-    fn revisions(has_marks: bool, error: impl Fn(i64) -> i64, seconds: &[i64]) -> Vec<Option<Revision>> {
+    /// member's clock is off by `error` seconds, and `marked` gives the second of a mark.
+    fn revisions(
+        marked: impl Fn(i64) -> Option<i64>,
+        error: impl Fn(i64) -> i64,
+        seconds: &[i64],
+    ) -> Vec<Option<Revision>> {
         let directory = tempfile::tempdir().unwrap();
         let line = Line { number: 1, id: 7, ..Line::default() };
         fs::create_dir(directory.path().join(line.folder())).unwrap();
         let at = |revision: i64| Position { revision, index: revision.unsigned_abs() };
         for revision in 2..100 {
             let millis = millis_of(revision + error(revision));
-            let mark = Mark { millis: millis_of(revision), revision };
-            let marks = Vec::from_iter(has_marks.then_some(mark));
+            let marks =
+                Vec::from_iter(marked(revision).map(|second| Mark { millis: millis_of(second), revision }));
             let frame =
                 Frame { after: revision - 1, until: revision, revision, millis, marks, ..Frame::default() };
             let path = line.piece_path(at(revision - 1), at(revision), millis, false);
@@ -192,13 +287,32 @@ mod tests {
     fn the_marks_decide_and_not_the_names() {
         let seconds = [10, 21, 40, 50, 70];
         let jump = |second| if (20..23).contains(&second) { HOUR } else { 0 };
-        assert_eq!(revisions(true, |_| -15, &seconds), seconds.map(Some));
-        assert_eq!(revisions(true, |_| HOUR, &seconds), seconds.map(Some));
-        assert_eq!(revisions(true, jump, &seconds), seconds.map(Some));
+        assert_eq!(revisions(Some, |_| -15, &seconds), seconds.map(Some));
+        assert_eq!(revisions(Some, |_| HOUR, &seconds), seconds.map(Some));
+        assert_eq!(revisions(Some, jump, &seconds), seconds.map(Some));
     }
 
     #[test]
     fn without_marks_the_members_clock_counts() {
-        assert_eq!(revisions(false, |_| 0, &[0, 1, 10, 70]), [None, Some(1), Some(10), Some(70)]);
+        assert_eq!(revisions(|_| None, |_| 0, &[0, 1, 10, 70]), [None, Some(1), Some(10), Some(70)]);
+    }
+
+    #[test]
+    fn the_members_clock_counts_before_the_first_mark() {
+        let marked = |second| (second >= 40).then_some(second);
+        assert_eq!(revisions(marked, |_| 0, &[10, 35, 45]), [10, 35, 45].map(Some));
+    }
+
+    // Guarantee (recovery): After the leader's clock has gone back, a restore to a time gives no
+    // later changes. It refuses a time that has occurred twice, or that the clock has left out.
+    #[test]
+    fn a_step_of_the_leaders_clock_brings_no_later_changes() {
+        let brief = |second| if (49..52).contains(&second) { -HOUR } else { 0 };
+        let found = revisions(|second| Some(second + brief(second)), brief, &[10, 47, 50, 70]);
+        assert_eq!(found, [Some(10), Some(47), None, Some(70)]);
+
+        let lasting = |second| if second >= 80 { -70 } else { 0 };
+        let found = revisions(|second| Some(second + lasting(second)), lasting, &[5, 20]);
+        assert_eq!(found, [Some(5), None]);
     }
 }

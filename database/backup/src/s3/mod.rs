@@ -80,14 +80,22 @@ impl Bucket {
     pub async fn list(&self) -> object_store::Result<Vec<(String, u64)>> {
         let folder =
             if self.prefix.as_ref().is_empty() { String::new() } else { format!("{}/", self.prefix) };
-        let beginning = format!("{folder}line-");
+        // Some stores and policies take only a prefix that ends with a slash.
+        let is_refusal = |text: String| text.contains("400 Bad Request") || text.contains("403 Forbidden");
+        match self.list_from(&folder, &format!("{folder}line-")).await {
+            Err(error) if is_refusal(error.to_string()) => self.list_from(&folder, &folder).await,
+            listed => listed,
+        }
+    }
+
+    async fn list_from(&self, folder: &str, beginning: &str) -> object_store::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
         let mut page_token = None;
         loop {
             let options = PaginatedListOptions { page_token, ..PaginatedListOptions::default() };
-            let page = self.plain.list_paginated(Some(&beginning), options).await?;
+            let page = self.plain.list_paginated(Some(beginning), options).await?;
             for object in page.result.objects {
-                if let Some(path) = object.location.as_ref().strip_prefix(&folder) {
+                if let Some(path) = object.location.as_ref().strip_prefix(folder) {
                     files.push((path.to_owned(), object.size));
                 }
             }

@@ -48,7 +48,7 @@ impl<'a> Writer<'a> {
         let index = cluster::frame(client, &cluster::PRESENT).await?.index;
         let origin = Origin::find(&lines, &records, index);
         let replaced = records.iter().find(|it| it.target == target.place && !it.is_inherited());
-        // The record of a new line replaces that of the old one before the line has a file.
+        // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
         let is_begun = replaced.is_some_and(|it| !it.has_snapshot);
         let is_unused = lines.iter().all(Line::is_empty);
         if !(origin.known.is_some() || is_begun || is_unused || arguments.new_line && is_first) {
@@ -56,6 +56,16 @@ impl<'a> Writer<'a> {
                 "{} has a backup that this cluster does not know. If the members have lost their data, \
                  restore them with `synod snapshot restore`. If the backup is another cluster's, or was \
                  ended with `synod backup forget`, choose another target, or add --new-line",
+                target.name
+            )));
+        }
+        let has_vanished =
+            origin.known.is_none() && replaced.is_some_and(|it| it.has_snapshot || it.saved > 0);
+        // A new line would replace the record, and the cluster would not know the disk on its return.
+        if has_vanished && is_unused && is_first && !arguments.new_line {
+            return Err(Failure::usage(format!(
+                "the cluster has a backup in {}, but its files are not there. Mount its disk, or add --new-line \
+                 to begin anew",
                 target.name
             )));
         }
@@ -75,10 +85,22 @@ impl<'a> Writer<'a> {
             has_snapshot: base.is_some(),
             ..origin.own.cloned().unwrap_or(Record { saved_millis: now, ..Record::default() })
         };
-        register(job, &record).await?;
-        let settings = settle(job, line, keep, keys).await?;
-        if origin.own.is_none() {
+        let wanted = Settings {
+            keep_millis: keep.as_millis() as u64,
+            keys,
+            began_millis: Some(line.began_millis()).filter(|millis| *millis > 0).unwrap_or(now),
+            is_shared: is_shared(line, &lines, arguments.new_line),
+            ..line.settings().unwrap_or_default()
+        };
+        let settings;
+        if origin.own.is_some() {
+            register(job, &record).await?;
+            settings = settle(job, line, wanted).await?;
+        } else {
+            // The former record leads to the former settings, so it stays until these are stored.
+            settings = settle(job, line, wanted).await?;
             claim_number(job, line).await?;
+            register(job, &record).await?;
             // Under another host's name, the record of the former line would stay and age.
             if let Some(former) = origin.known {
                 cluster::records(client, Some(RecordChange::Forget(former.id))).await?;
@@ -97,7 +119,7 @@ impl<'a> Writer<'a> {
                 "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
                  earlier ones stay until you remove them with `synod backup remove`"
             ),
-            _ if replaced.is_some_and(|it| it.has_snapshot) => {
+            _ if has_vanished => {
                 tracing::warn!(
                     "the backup has vanished from {}, so a new one begins. Is its disk mounted?",
                     target.name
@@ -117,6 +139,7 @@ impl<'a> Writer<'a> {
             later_bytes: Cell::new(later.map(|it| it.bytes).sum()),
             failed_snapshots: Cell::new(0),
             failed_checks: Cell::new(0),
+            brake: RefCell::default(),
         };
         Ok((writer, position))
     }
@@ -128,7 +151,8 @@ impl Base {
         // A snapshot from the future may be of any age.
         let is_misdated = file.millis > now.saturating_add(SKEW_MILLIS_MAX);
         let left = if is_misdated { Duration::ZERO } else { snapshot_every.saturating_sub(age) };
-        Base { at: file.to, millis: file.millis, bytes: file.bytes, due_at: Instant::now() + left }
+        let listed_by = Instant::now();
+        Base { at: file.to, millis: file.millis, bytes: file.bytes, due_at: listed_by + left, listed_by }
     }
 }
 
@@ -151,11 +175,16 @@ async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
     )))
 }
 
+/// Whether the writer of a line goes on beside an earlier one that grows, as that of 0.1.4 did.
+fn is_shared(line: &Line, all: &[Line], has_flag: bool) -> bool {
+    let is_chosen = has_flag && all.iter().any(|other| other.number < line.number);
+    is_chosen || line.settings().map_or(!line.is_empty(), |settings| settings.is_shared)
+}
+
 /// The settings of the line from now on.
-async fn settle(job: Job<'_>, line: &Line, keep: Duration, keys: u64) -> Result<Settings, Failure> {
+async fn settle(job: Job<'_>, line: &Line, mut settings: Settings) -> Result<Settings, Failure> {
     let former = line.settings().unwrap_or_default();
-    let mut settings = Settings { keep_millis: keep.as_millis() as u64, keys, ..former };
-    let has_other_keys = !line.is_empty() && !line.is_sealed_with(keys);
+    let has_other_keys = !line.is_empty() && !line.is_sealed_with(settings.keys);
     if has_other_keys {
         // The new record has raised the index above that of every file with the former keys.
         settings.keys_since = cluster::frame(job.client, &cluster::PRESENT).await?.index;
@@ -179,7 +208,6 @@ async fn claim_number(job: Job<'_>, line: &Line) -> Result<(), Failure> {
     if lines.iter().all(|other| other.number != line.number || other.id == line.id) {
         return Ok(());
     }
-    cluster::records(job.client, Some(RecordChange::Forget(line.id))).await?;
     let name = &job.target.name;
     Err(Failure::usage(format!("another cluster has just begun a backup in {name}: choose another target")))
 }
@@ -197,5 +225,12 @@ mod tests {
         };
         assert_eq!(seconds_left(400_000), 3_000);
         assert_eq!(seconds_left(9_000_000), 0);
+    }
+
+    #[test]
+    fn a_line_without_settings_shares_its_target() {
+        let lines = crate::catalogue::lines([("line-2-b/snapshot-1-1-1000".to_owned(), 1)]);
+        assert!(is_shared(&lines[0], &lines, false));
+        assert!(!is_shared(&Line { number: 3, ..Line::default() }, &lines, false));
     }
 }

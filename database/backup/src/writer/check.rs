@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::metrics::Metrics;
 use super::neighbours::Neighbours;
 use super::{Base, End, Trouble, Writer};
-use crate::catalogue::Line;
+use crate::catalogue::{File, Line, Note};
 
 /// The writes of changes between two checks.
 const CHECK_FACTOR: u32 = 30;
@@ -24,8 +24,12 @@ impl Writer<'_> {
         let mut trouble = Trouble::default();
         let mut metrics = Metrics::default();
         let mut neighbours = Neighbours::default();
+        // A listing may lag, so it needs only what had been saved at the check before.
+        let mut expected = 0;
         loop {
-            let checked = self.check().await;
+            let saved = self.record.borrow().saved;
+            let checked = self.check(expected).await;
+            expected = saved;
             self.failed_checks.update(|count| if checked.is_ok() { 0 } else { count + 1 });
             if let Ok(lines) = &checked {
                 metrics.observe(lines.iter().find(|line| line.id == self.line.id));
@@ -42,15 +46,18 @@ impl Writer<'_> {
             let published =
                 self.job.arguments.metrics_file.as_ref().map_or(Ok(()), |path| metrics.write(path));
             trouble.report(self.job, checked.and(published)).await;
-            sleep((self.job.arguments.every * CHECK_FACTOR).min(CHECK_EVERY_MAX)).await;
+            sleep(self.check_every()).await;
         }
     }
 
+    pub(super) fn check_every(&self) -> Duration {
+        (self.job.arguments.every * CHECK_FACTOR).min(CHECK_EVERY_MAX)
+    }
+
     /// Asks for a new snapshot if a restore of the last moment would fail. Returns the listing.
-    async fn check(&self) -> Result<Vec<Line>, Failure> {
+    async fn check(&self, saved: Revision) -> Result<Vec<Line>, Failure> {
         let target = self.job.target;
-        let base = self.base.get().filter(|_| self.has_snapshot());
-        let saved = self.record.borrow().saved;
+        let base = self.base.get().filter(|base| self.has_snapshot() && base.listed_by <= Instant::now());
         let defect_in = |lines: &[Line]| defect(lines.iter().find(|it| it.id == self.line.id), base?, saved);
         let mut lines = target.lines().await?;
         if defect_in(&lines).is_some() {
@@ -59,8 +66,13 @@ impl Writer<'_> {
         let own = lines.iter().find(|line| line.id == self.line.id);
         if let Some(base) = base.filter(|base| self.base.get() == Some(*base)) {
             if let Some(defect) = defect_in(&lines) {
-                tracing::warn!("the backup cannot be restored, so a new snapshot follows: {defect}");
+                let pause = self.brake.borrow_mut().count_loss(Instant::now(), self.check_every());
+                tracing::warn!(?pause, "the backup cannot be restored, so a new snapshot follows: {defect}");
                 self.base.set(None);
+                // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
+                if own.and_then(|line| listed(line, base)).is_some_and(|file| file.bytes != base.bytes) {
+                    target.put(&self.line.note_path(Note::Damaged, base.at, base.millis), Vec::new()).await?;
+                }
             } else if own.is_some_and(|line| line.wants_successor(base.at, base.millis)) {
                 self.base.set(Some(Base { due_at: Instant::now(), ..base }));
             }
@@ -75,7 +87,7 @@ impl Writer<'_> {
     fn share_with(&self, other: &Line) -> Result<(), Failure> {
         let problem =
             format!("another cluster still writes line {} in {}", other.number, self.job.target.name);
-        if other.number < self.line.number && !self.job.arguments.new_line {
+        if other.number < self.line.number && !self.job.arguments.new_line && !self.settings.is_shared {
             return Err(Failure::usage(format!(
                 "{problem}, so this writer stops. Give a copy of a cluster a target of its own, or add \
                  --new-line to share this one"
@@ -86,16 +98,20 @@ impl Writer<'_> {
     }
 }
 
+fn listed(line: &Line, base: Base) -> Option<&File> {
+    line.snapshots.iter().find(|file| file.to == base.at && file.millis == base.millis)
+}
+
 /// Why the line does not lead from the writer's snapshot to the revision that it has saved.
 fn defect(line: Option<&Line>, base: Base, saved: Revision) -> Option<String> {
     let Some(line) = line else { return Some("all its files are missing".to_owned()) };
-    let Some(snapshot) = line.snapshots.iter().find(|it| it.to == base.at && it.millis == base.millis) else {
+    let Some(snapshot) = listed(line, base) else {
         return Some("its newest snapshot is missing".to_owned());
     };
     if snapshot.bytes != base.bytes {
         return Some(format!("{} has {} bytes instead of {}", snapshot.path, snapshot.bytes, base.bytes));
     }
-    if line.is_damaged(snapshot) {
+    if line.is_damaged(snapshot) || line.has_note(snapshot, Note::Broken) {
         return Some(format!("`synod backup verify` has found damage in or after {}", snapshot.path));
     }
     let chain = line.chain(snapshot.to, 0);

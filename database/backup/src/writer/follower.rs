@@ -136,7 +136,8 @@ impl<'w> Follower<'w> {
         if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
             let record = self.writer.record.borrow().clone();
             let saved = if self.position.is_some() { record.saved } else { frame.after };
-            let has_snapshot = record.has_snapshot && self.position.is_some();
+            // A target that is gone fails the piece, so the report after it would never be sent.
+            let has_snapshot = record.has_snapshot && self.position.is_some() && self.writer.is_sound();
             let fetched = record.fetched.max(frame.until);
             self.report(Record { fetched, saved, has_snapshot, ..record }).await?;
             self.store(&frame, millis).await?;

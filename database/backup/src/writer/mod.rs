@@ -6,6 +6,7 @@
 
 mod arguments;
 mod beginning;
+mod brake;
 mod check;
 mod clock;
 mod follower;
@@ -25,6 +26,7 @@ use synod_storage::mvcc::Revision;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::arguments::Arguments;
+use self::brake::Brake;
 use self::clock::{LeaderClock, Reading};
 use self::follower::Follower;
 use crate::catalogue::{Line, Position, Settings};
@@ -76,6 +78,7 @@ struct Writer<'a> {
     /// The failures since the last success.
     failed_snapshots: Cell<u32>,
     failed_checks: Cell<u32>,
+    brake: RefCell<Brake>,
 }
 
 /// The newest snapshot.
@@ -87,6 +90,8 @@ struct Base {
     bytes: u64,
     /// When the next one is taken, whatever the clocks say by then.
     due_at: Instant,
+    /// From when a listing must have it. Those of some stores lag.
+    listed_by: Instant,
 }
 
 pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure> {

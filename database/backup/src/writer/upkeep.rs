@@ -14,7 +14,7 @@ use synod_datadir::snapshot_file::revision_of;
 use tokio::time::{Instant, sleep};
 
 use super::{Base, End, RETRY_AFTER, Trouble, Writer, timed};
-use crate::catalogue::{Hash, Position};
+use crate::catalogue::{Hash, Note, Position};
 use crate::cluster;
 use crate::encryption::Sealer;
 use crate::target::Proof;
@@ -39,7 +39,7 @@ impl Writer<'_> {
         loop {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
-            let result = if self.unbroken_since.get().is_none() {
+            let result = if self.unbroken_since.get().is_none() || self.brake.borrow().holds(Instant::now()) {
                 continue;
             } else if self.is_snapshot_due() {
                 hashed_at = None;
@@ -74,7 +74,7 @@ impl Writer<'_> {
         let ((_, channel), mut upload) = (self.job.client.connect(first).await?, None);
         let (earlier_bytes, sent) = (self.later_bytes.get(), self.send_snapshot(channel, &mut upload).await);
         let sent = match sent {
-            Ok(snapshot) => self.witnessed(snapshot.at.revision).await.map(|()| snapshot),
+            Ok(snapshot) => self.announce(snapshot).await.map(|()| snapshot),
             failed => failed,
         };
         let base = match (sent, upload) {
@@ -89,7 +89,7 @@ impl Writer<'_> {
                 return sent.map(drop);
             }
         };
-        self.base.set(Some(base));
+        self.base.set(Some(Base { listed_by: Instant::now() + self.check_every() / 2, ..base }));
         self.later_bytes.update(|sum| sum - earlier_bytes);
         tracing::info!(
             "saved a snapshot of revision {} ({})",
@@ -97,6 +97,13 @@ impl Writer<'_> {
             size(base.bytes)
         );
         Ok(())
+    }
+
+    /// Stores the size before the snapshot shows, so that a later writer can tell if it is whole.
+    async fn announce(&self, snapshot: Base) -> Result<(), Failure> {
+        self.witnessed(snapshot.at.revision).await?;
+        let path = self.line.note_path(Note::Size(snapshot.bytes), snapshot.at, snapshot.millis);
+        self.job.target.put(&path, Vec::new()).await
     }
 
     /// Begins the upload when the snapshot's revision is known.
@@ -147,7 +154,7 @@ impl Writer<'_> {
             list.extend(sealer.finish());
             self.job.target.put(&self.line.lacks_path(at, millis, self.is_encrypted()), list).await?;
         }
-        Ok(Base { at, millis, bytes, due_at })
+        Ok(Base { at, millis, bytes, due_at, listed_by: Instant::now() })
     }
 
     async fn save_hash(&self) -> Result<(), Failure> {

@@ -1,6 +1,8 @@
 //! Backups in buckets that differ from Amazon's default one.
 
-use crate::backup::wait_for_backup;
+use std::time::Duration;
+
+use crate::backup::{PRIVATE_KEY, PUBLIC_KEY, wait_for_backup};
 use crate::fake_s3::FakeS3;
 use crate::machine::{Machine, Member, wait_until};
 
@@ -71,4 +73,74 @@ fn s3_needs_no_authorities_of_the_system() {
     machine.fails(&list(&private, ""), 64, "ca-certificates");
     machine.fails(&list(&private, "AWS_CA_BUNDLE=none.pem"), 64, "the file has none");
     machine.fails(&list(&private, "AWS_CA_BUNDLE=ca.crt"), 1, "has no snapshot");
+}
+
+#[test]
+fn a_listing_that_lags_brings_no_snapshot() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let s3 = FakeS3::start(None);
+    // It is less than the time between two checks.
+    s3.bucket().lag = Duration::from_millis(500);
+    let writer = start_writer(&machine, &s3, "");
+    let enough = s3.bucket().listings + 4;
+    wait_until(|| {
+        machine.ok("synod put k 1");
+        s3.bucket().listings >= enough
+    });
+    assert!(!writer.log().contains("cannot be restored"), "{}", writer.log());
+}
+
+#[test]
+fn a_bucket_that_is_gone_shows_although_no_piece_is_stored() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let s3 = FakeS3::start(None);
+    let _writer = start_writer(&machine, &s3, "");
+    s3.bucket().is_gone = true;
+    machine.ok("synod put k 1");
+    wait_until(|| machine.run("synod backup status").1.contains("waiting for a snapshot"));
+}
+
+#[test]
+fn a_store_that_lists_only_folders_takes_a_backup() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let s3 = FakeS3::start(None);
+    s3.bucket().needs_folders = true;
+    start_writer(&machine, &s3, "").stop();
+    machine.ok(&format!("{} synod backup list s3://bucket/b", s3.variables));
+}
+
+#[test]
+fn a_restore_passes_over_an_archived_snapshot() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let s3 = FakeS3::start(None);
+    let writer = start_writer(&machine, &s3, "");
+    machine.ok(&format!("{} synod put k 1 && synod backup snapshot s3://bucket/b", s3.variables));
+    let newest = || s3.bucket().objects.keys().find(|key| key.contains("snapshot-000000000002")).cloned();
+    wait_until(|| newest().is_some());
+    writer.stop();
+    let key = newest();
+    s3.bucket().archived = key;
+    let (code, _, notes) =
+        machine.run(&format!("{} synod snapshot restore s3://bucket/b --data-dir r", s3.variables));
+    assert!(code == 0 && notes.contains("begun at an earlier snapshot"), "{notes}");
+}
+
+#[test]
+fn a_failed_start_forgets_no_settings() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    let s3 = FakeS3::start(None);
+    start_writer(&machine, &s3, &format!("--encrypt-to {PUBLIC_KEY}")).stop();
+    member.stop();
+    let restore = "synod snapshot restore s3://bucket/b --identity key --name a --data-dir a.etcd";
+    machine.ok(&format!("{} echo {PRIVATE_KEY} > key && rm -r a.etcd && {restore}", s3.variables));
+    let _member = machine.serve("", "");
+    let run = format!("{} synod backup run s3://bucket/b", s3.variables);
+    s3.bucket().forbidden = Some("settings");
+    machine.fails(&format!("{run} --encrypt-to {PUBLIC_KEY}"), 69, "403");
+    machine.fails(&run, 64, "the backup is encrypted");
 }

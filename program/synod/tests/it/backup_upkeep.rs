@@ -73,7 +73,8 @@ fn the_period_stays_with_the_line() {
 fn an_ended_line_is_removed_on_request() {
     let machine = Machine::new();
     machine.ok("mkdir -p b/line-0001-0000000000000007 b/line-0002-0000000000000008");
-    machine.ok("for line in b/*; do touch $line/snapshot-1-1-1000 $line/changes-1-1-2-2-2000; done");
+    machine.ok("for line in b/*; do touch $line/size-1-1-1000-1 $line/changes-1-1-2-2-2000; done");
+    machine.ok("for line in b/*; do echo > $line/snapshot-1-1-1000; done");
     machine.fails("synod backup remove b --line 3 --yes", 64, "expected a line");
     machine.ok("synod backup remove b --line 1 --dry-run");
     assert_eq!(files(&machine, "snapshot").len(), 2);
@@ -223,4 +224,75 @@ fn a_value_that_is_too_large_stops_no_other_key() {
     let (code, text, _) = machine.run("synod undo --prefix p/ --to 3 --yes");
     assert!(code == 2 && text.contains("too large"), "{text}");
     assert_eq!(machine.ok("synod get --prefix p/"), "p/small\n1\n");
+}
+
+// Guarantee (recovery): A writer notices a snapshot that was cut off while it was stopped, and
+// takes a new one.
+#[test]
+fn a_restarted_writer_replaces_a_snapshot_that_is_cut_off() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    start_backup(&machine, "b").stop();
+    machine.ok("truncate -s 9 b/*/snapshot-*");
+    let _writer = start_backup(&machine, "b");
+    wait_for_snapshots(&machine, 2);
+}
+
+// Guarantee (recovery): A verification that finds damaged pieces spoils no restore that has worked
+// before.
+#[test]
+fn a_damaged_piece_leaves_its_snapshot_in_use() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let writer = start_backup(&machine, "b");
+    // Each of the later snapshots is followed by a sound piece, and then by a damaged one.
+    for count in [2, 3] {
+        machine.ok("synod backup snapshot b");
+        wait_for_snapshots(&machine, count);
+        for _ in 0..3 {
+            machine.ok("synod put k 1");
+            wait_for_backup(&machine, &writer);
+        }
+    }
+    writer.stop();
+    for revision in [2, 6] {
+        let from = format!("changes-{revision:012}-");
+        let to = format!("-{:012}-", revision + 1);
+        let pieces = files(&machine, "changes");
+        flip_a_bit(
+            &machine,
+            pieces.iter().find(|file| file.contains(&from) && file.contains(&to)).expect("a piece"),
+        );
+    }
+    assert_eq!(machine.run("synod backup verify b").0, 1);
+    assert_eq!(files(&machine, "broken").len(), 2);
+    machine.ok("synod snapshot restore b --data-dir r --to 5");
+}
+
+#[test]
+fn a_start_without_the_disk_is_refused() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    start_backup(&machine, "b").stop();
+    machine.ok("mv b disk");
+    let mut writer = machine.start("exec synod backup run b");
+    assert!(writer.wait() == Some(64) && writer.log().contains("Mount its disk"), "{}", writer.log());
+    machine.ok("rmdir b && mv disk b");
+    machine.start("exec synod backup run b").wait_for_words("continuing");
+}
+
+#[test]
+fn a_shared_target_stays_shared() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let _writer = start_backup(&machine, "b");
+    let (other, _copy) = restored(&machine, "b", "");
+    let target = machine.path("b").display().to_string();
+    start_backup(&other, &format!("{target} --new-line")).stop();
+    let mut writer = other.start(&format!("exec synod backup run {target} --every 20ms"));
+    wait_until(|| {
+        machine.ok("synod put k 1");
+        writer.log().contains("still writes line 1")
+    });
+    assert!(writer.log().contains("will need --line") && !writer.has_ended(), "{}", writer.log());
 }

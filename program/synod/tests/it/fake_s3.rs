@@ -5,6 +5,7 @@ use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -23,6 +24,15 @@ pub struct Bucket {
     pub forbidden: Option<&'static str>,
     /// The next listing misses this key.
     pub overlooked: Option<String>,
+    /// Listings miss the pieces that were stored within this time.
+    pub lag: Duration,
+    stored_at: BTreeMap<String, Instant>,
+    pub listings: usize,
+    /// A listing's prefix must end with a slash.
+    pub needs_folders: bool,
+    /// This key is listed, but cannot be read.
+    pub archived: Option<String>,
+    pub is_gone: bool,
 }
 
 pub struct FakeS3 {
@@ -117,7 +127,10 @@ impl Bucket {
         let done = |text: &str| response("200 OK", "", text.as_bytes());
         let is_forbidden = self.forbidden.is_some_and(|word| key.contains(word));
         match &*method {
+            _ if self.is_gone => response("404 Not Found", "", b""),
+            "GET" if self.needs_folders && query.contains("/line-") => response("400 Bad Request", "", b""),
             "GET" if query.contains("list-type") => done(&self.list(&query)),
+            "GET" if self.archived.as_ref() == Some(&key) => response("403 Forbidden", "", b""),
             // A range is always the whole of such a small object.
             "GET" => self.objects.get(&key).map_or(response("404 Not Found", "", b""), |bytes| {
                 let range = format!("content-range: bytes 0-{}/{}\r\n", bytes.len() - 1, bytes.len());
@@ -126,6 +139,9 @@ impl Bucket {
             _ if is_forbidden => response("403 Forbidden", "", b""),
             "PUT" if self.needs_checksums && !has_checksum => response("400 Bad Request", "", b""),
             "PUT" => {
+                if key.contains("/changes-") {
+                    self.stored_at.insert(key.clone(), Instant::now());
+                }
                 let place = if query.contains("partNumber") { &mut self.parts } else { &mut self.objects };
                 place.insert(key, body);
                 done("")
@@ -146,9 +162,11 @@ impl Bucket {
     fn list(&mut self, query: &str) -> String {
         let prefix = query.split('&').find_map(|pair| pair.strip_prefix("prefix=")).unwrap_or_default();
         let overlooked = self.overlooked.take();
+        self.listings += 1;
         let mut text = "<ListBucketResult>".to_owned();
         for (key, bytes) in &self.objects {
-            if key.starts_with(prefix) && overlooked.as_ref() != Some(key) {
+            let is_new = self.stored_at.get(key).is_some_and(|at| at.elapsed() < self.lag);
+            if !is_new && key.starts_with(prefix) && overlooked.as_ref() != Some(key) {
                 let time = "<LastModified>2027-01-01T00:00:00Z</LastModified>";
                 text += &format!("<Contents><Key>{key}</Key><Size>{}</Size>{time}</Contents>", bytes.len());
             }
