@@ -1,21 +1,20 @@
 //! `synod backup`: its arguments, and the commands that only report.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use synod_api::summary::BACKUP_AGE_MAX;
 use synod_cli_support::{Exit, Failure, log, printable};
 use synod_client::Client;
-use synod_client::moment::{exact_time, format_time};
-use synod_client::words::{counted, size};
+use synod_client::moment::exact_time;
 use synod_ctl::cli::example;
 use synod_ctl::{Context, block_on};
 use synod_database::backup::{Record, RecordChange};
 
 use crate::archive::Archive;
 use crate::catalogue::{Chain, File, Line, Note};
-use crate::output::{period_words, print};
+use crate::output::print;
+use crate::overview::{bytes_of, describe};
 use crate::restore::selection::{Selection, newest};
 use crate::{cluster, removal, verify, writer};
 
@@ -121,49 +120,6 @@ fn ask_for_snapshot(target: &Path, is_json: bool) -> Result<Exit, Failure> {
         print("A running writer begins a snapshot within a minute. `synod backup list` will show it.\n")?;
     }
     Ok(Exit::Fine)
-}
-
-fn bytes_of(files: &[File]) -> u64 {
-    files.iter().map(|file| file.bytes).sum()
-}
-
-pub(crate) fn describe(line: &Line) -> String {
-    let verified = line
-        .verified
-        .last()
-        .map_or("never verified".to_owned(), |at| format!("verified {}", format_time(*at)));
-    let kept = line.settings().map(|it| period_words(Duration::from_millis(it.keep_millis)));
-    let kept = kept.map(|period| format!("; keeps {period}")).unwrap_or_default();
-    let mut text = format!(
-        "Line {}: {} of {}, and {} of changes{kept}; {verified}.\n",
-        line.number,
-        counted(line.snapshots.len(), "snapshot"),
-        size(bytes_of(&line.snapshots)),
-        size(bytes_of(&line.pieces)),
-    );
-    for (first, chain) in line.ranges() {
-        // The times are rounded inwards, so that each can be given to a restore.
-        let [from, to] =
-            [first.millis.next_multiple_of(1_000).min(chain.millis), chain.millis].map(format_time);
-        let revisions = format!("revisions {} to {}", first.to.revision, chain.end.revision);
-        text += &format!("  You can restore any moment from {from} to {to} ({revisions}).\n");
-        text.extend(chain.gap().map(|gap| format!("  Then there is a gap: {gap}.\n")));
-    }
-    for list in line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)) {
-        let revision = list.to.revision;
-        text += &format!("  The snapshot of revision {revision} lacks the damaged keys in {}.\n", list.path);
-    }
-    for snapshot in line.snapshots.iter().filter(|snapshot| line.is_damaged(snapshot)) {
-        let revision = snapshot.to.revision;
-        text += &format!("  A check has found damage in the snapshot of revision {revision}.\n");
-    }
-    for snapshot in line.snapshots.iter().filter(|snapshot| line.has_note(snapshot, Note::Broken)) {
-        let revision = snapshot.to.revision;
-        text += &format!(
-            "  A check has found damage in the changes after the snapshot of revision {revision}.\n"
-        );
-    }
-    text
 }
 
 fn line_json(line: &Line) -> Value {

@@ -16,6 +16,7 @@ mod cluster;
 mod commands;
 mod encryption;
 mod output;
+mod overview;
 mod piece;
 mod removal;
 mod restore;

@@ -10,8 +10,8 @@ use synod_ctl::shard::confirm;
 
 use crate::archive::Archive;
 use crate::catalogue::Line;
-use crate::commands::describe;
 use crate::output::{print, time_and_age};
+use crate::overview::describe;
 use crate::target::Proof;
 
 /// A writer stores a piece each minute, also for an idle cluster.

@@ -48,26 +48,8 @@ impl<'a> Writer<'a> {
         let index = cluster::frame(client, &cluster::PRESENT).await?.index;
         let origin = Origin::find(&lines, &records, index);
         let replaced = records.iter().find(|it| it.target == target.place && !it.is_inherited());
-        // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
-        let is_begun = replaced.is_some_and(|it| !it.has_snapshot);
-        let is_unused = lines.iter().all(Line::is_empty);
-        if !(origin.known.is_some() || is_begun || is_unused || arguments.new_line && is_first) {
-            return Err(Failure::usage(format!(
-                "{} has a backup that this cluster does not know. If the members have lost their data, \
-                 restore them with `synod snapshot restore`. If the backup is another cluster's, or was \
-                 ended with `synod backup forget`, choose another target, or add --new-line",
-                target.name
-            )));
-        }
-        let has_vanished =
-            origin.known.is_none() && replaced.is_some_and(|it| it.has_snapshot || it.saved > 0);
-        // A new line would replace the record, and the cluster would not know the disk on its return.
-        if has_vanished && is_unused && is_first && !arguments.new_line {
-            return Err(Failure::usage(format!(
-                "the cluster has a backup in {}, but its files are not there. Mount its disk, or add --new-line \
-                 to begin anew",
-                target.name
-            )));
+        if origin.known.is_none() && !(arguments.new_line && is_first) {
+            check_unknown(&target.name, &lines, replaced, is_first)?;
         }
         let keep = arguments.keep(origin.known)?;
         let keys = arguments.keys(origin.known)?;
@@ -119,7 +101,7 @@ impl<'a> Writer<'a> {
                 "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
                  earlier ones stay until you remove them with `synod backup remove`"
             ),
-            _ if has_vanished => {
+            _ if replaced.is_some_and(has_files) => {
                 tracing::warn!(
                     "the backup has vanished from {}, so a new one begins. Is its disk mounted?",
                     target.name
@@ -154,6 +136,38 @@ impl Base {
         let listed_by = Instant::now();
         Base { at: file.to, millis: file.millis, bytes: file.bytes, due_at: listed_by + left, listed_by }
     }
+}
+
+/// Whether a line may begin unasked in a target that has none of the cluster's. `replaced` is the
+/// cluster's record of that place.
+fn check_unknown(
+    name: &str,
+    lines: &[Line],
+    replaced: Option<&Record>,
+    is_first: bool,
+) -> Result<(), Failure> {
+    // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
+    let is_begun = replaced.is_some_and(|it| !it.has_snapshot);
+    let is_unused = lines.iter().all(Line::is_empty);
+    if !is_begun && !is_unused {
+        return Err(Failure::usage(format!(
+            "{name} has a backup that this cluster does not know. If the members have lost their data, \
+             restore them with `synod snapshot restore`. If the backup is another cluster's, or was \
+             ended with `synod backup forget`, choose another target, or add --new-line"
+        )));
+    }
+    // A new line would replace the record, and the disk would be a stranger on its return.
+    if is_first && is_unused && replaced.is_some_and(has_files) {
+        return Err(Failure::usage(format!(
+            "the cluster has a backup in {name}, but its files are not there. Mount its disk, or add \
+             --new-line to begin anew"
+        )));
+    }
+    Ok(())
+}
+
+fn has_files(record: &Record) -> bool {
+    record.has_snapshot || record.saved > 0
 }
 
 /// The leader's clock, and its time.
