@@ -121,7 +121,7 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
 fn advice_on_fence(is_standby: bool) -> &'static str {
     if is_standby {
         "the primary may not be fenced, and would take changes if it came back\n\
-         This cluster fences it then, but only while its members have --follow"
+         This cluster fences it then, unless it was restored, but only while its members have --follow"
     } else {
         "etcd may not be fenced, and would take changes if it came back. Make sure that it stays down"
     }

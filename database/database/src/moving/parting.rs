@@ -6,8 +6,10 @@
 //! own state, and takes the note back when its primary shows that history again. In a move from
 //! etcd the copy becomes stale, because the clients must see what etcd has.
 
+use std::collections::BTreeMap;
+
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, Revision, View};
+use synod_storage::mvcc::{KeyChange, KeyValue, Revision, View};
 
 use super::feedback::history;
 use super::host::{Host, MoveError, changes_of, check_replies};
@@ -108,15 +110,20 @@ fn compare_revision<S: Reader>(
     if own.is_empty() {
         return Ok(Overlap::Unknown);
     }
-    let own_puts = Vec::from_iter(own.iter().filter(|change| !change.deleted).map(|change| &change.kv));
-    let their_puts = Vec::from_iter(theirs.iter().filter(|change| !change.deleted).map(|change| &change.kv));
     let mut rest = own.iter();
     let has_all = theirs.iter().all(|change| rest.any(|it| it.kv == change.kv));
     Ok(match has_all {
-        _ if own_puts != their_puts => Overlap::Other,
+        _ if lasting_puts(&own) != lasting_puts(theirs) => Overlap::Other,
         true => Overlap::Same,
         // Snapshots, and the watches of older releases of etcd, may lack deletions of this revision.
         false if revision == view.compacted() => Overlap::Unknown,
         false => Overlap::Other,
     })
+}
+
+/// The versions that the changes of a revision leave. A compaction at that revision keeps all of
+/// them, but not a put that the same revision has superseded.
+fn lasting_puts(changes: &[KeyChange]) -> Vec<&KeyValue> {
+    let last = BTreeMap::from_iter(changes.iter().map(|change| (&change.kv.key, change)));
+    last.into_values().filter(|change| !change.deleted).map(|change| &change.kv).collect()
 }

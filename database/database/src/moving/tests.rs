@@ -15,7 +15,10 @@ use futures_util::FutureExt as _;
 use synod_machine::{Mono, NodeId, Output, Worker as _};
 use synod_raft::{Configuration, Entry, Payload, Term};
 use synod_storage::kv::{MemoryKv, MemorySnapshot};
-use synod_storage::mvcc::{KeyChange, LeaseId, Operation, PutRequest, Revision, StoreError, View};
+use synod_storage::mvcc::{
+    DeleteRequest, KeyChange, KeyRange, LeaseId, Operation, PutRequest, RequestOp, Revision, StoreError,
+    TxnRequest, View,
+};
 
 use super::*;
 use crate::auth::AuthVersion;
@@ -345,6 +348,19 @@ fn only_the_same_revision_ends_a_parting() {
     assert!(matches!(member.leader().check_overlap(2, &[]), Err(MoveError::Parted(_))));
     assert!(matches!(member.run(pin!(member.leader().reach(9))), Some(Err(MoveError::Parted(_)))));
     assert_eq!(member.leader().check_overlap(2, &same), Ok(()));
+}
+
+#[test]
+fn a_put_that_its_own_revision_supersedes_may_be_compacted() {
+    let member = Member::following();
+    let put = |key: &'static str| RequestOp::Put(PutRequest { key: key.into(), ..PutRequest::default() });
+    let delete = RequestOp::Delete(DeleteRequest { range: KeyRange::key("y"), prev_kv: false });
+    let txn = TxnRequest { success: vec![put("b"), put("y"), delete], ..TxnRequest::default() };
+    member.step(Step::Mirror { revision: 2, operation: Operation::Txn(txn) });
+    member.step(Step::Mirror { revision: 2, operation: Operation::Compact { revision: 2 } });
+    let changes = feedback::history(&member.view().unwrap(), 2, 1).unwrap();
+    assert_eq!(changes.len(), 3);
+    assert_eq!(member.leader().check_overlap(2, &changes[..1]), Ok(()));
 }
 
 #[test]

@@ -86,6 +86,7 @@ const EFFECTS: &[Effect] = &[
         c.follow.urls.len() == 2 && c.follow.compare_every.as_secs() == 300
     }),
     ("standby=true follow=http://a:1", |c| c.follow.is_standby),
+    ("follow-read-only=true", |c| c.follow.is_read_only),
     ("follow-trusted-ca-file=a", |c| c.follow.authorities == Some("a".into())),
     ("follow-cert-file=c follow-key-file=k", |c| c.follow.certificate == Some(("c".into(), "k".into()))),
     ("follow-user=u follow-password-file=p", |c| c.follow.login == Some(("u".into(), "p".into()))),

@@ -20,6 +20,16 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 struct Member(Options);
 
+impl Member {
+    /// Makes only a handshake, and sends nothing. It needs no files, which may be what has failed.
+    async fn answers_with_tls(&self) -> bool {
+        let mut bare = Options::to([self.name()]);
+        bare.skip_verification = true;
+        let Ok(endpoints) = Endpoint::all(&bare) else { return false };
+        endpoints[0].answers_with_tls().await
+    }
+}
+
 impl Dial for Member {
     fn name(&self) -> &str {
         &self.0.endpoints[0]
@@ -27,14 +37,13 @@ impl Dial for Member {
 
     fn connect(&self) -> BoxFuture<'_, Result<Channel, DialError>> {
         Box::pin(async {
-            let unreadable = |failure: Failure| DialError {
-                text: failure.message.unwrap_or_default(),
-                has_answered: false,
+            let connected = match Endpoint::all(&self.0) {
+                Ok(endpoints) => endpoints[0].connect().await,
+                Err(failure) => Err(failure.message.unwrap_or_default()),
             };
-            let endpoint = Endpoint::all(&self.0).map_err(unreadable)?.remove(0);
-            match endpoint.connect().await {
+            match connected {
                 Ok(channel) => Ok(channel),
-                Err(text) => Err(DialError { text, has_answered: endpoint.answers_with_tls().await }),
+                Err(text) => Err(DialError { text, has_answered: self.answers_with_tls().await }),
             }
         })
     }

@@ -45,7 +45,7 @@ pub trait Dial: fmt::Debug + Send + Sync {
 pub struct DialError {
     /// The words for the operator.
     pub text: String,
-    /// Whether the member has answered with TLS. Then it runs, and one side refuses a certificate.
+    /// Whether the member has answered with TLS. Then it runs, and a certificate is at fault.
     pub has_answered: bool,
 }
 
