@@ -257,7 +257,7 @@ impl Raft {
         match self.config.suspicion.filter(|_| self.contact.suspected) {
             _ if self.arm_next_pre_vote(cx, fx) => {}
             // Others may notice the broken connection a little later, so repeat the pre-vote soon.
-            Some(most) => fx.arm(Timer::Election, most..=most * 2),
+            Some(most) => self.arm_election_timer(most..=most * 2, fx),
             None => self.arm_randomized_election(fx),
         }
         let message = Message::Vote { term, last: self.log.last(), pre: true, transfer: false };
@@ -422,7 +422,7 @@ impl Raft {
         }
         if self.may_be_voter() || self.is_led_learner() {
             let rest = self.election_timeout().start().saturating_sub(self.silent_for(cx.now));
-            fx.arm(Timer::Election, rest..=rest);
+            self.arm_election_timer(rest..=rest, fx);
         } else if self.seeks_leader() {
             self.arm_randomized_election(fx);
         } else {
@@ -432,11 +432,11 @@ impl Raft {
 
     pub(super) fn arm_randomized_election(&mut self, fx: &mut Fx) {
         self.set_due(None);
-        fx.arm(Timer::Election, self.election_timeout());
+        self.arm_election_timer(self.election_timeout(), fx);
     }
 
     pub(super) fn on_election_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        if self.is_leader() || self.quiescent {
+        if self.is_leader() || self.quiescent || self.continue_long_wait(fx) {
             return;
         }
         let late = self.overdue(cx.now).unwrap_or_default();
@@ -461,10 +461,10 @@ impl Raft {
         let (silent, (least, most)) = (self.silent_for(cx.now), self.election_timeout().into_inner());
         if silent < least {
             let rest = least - silent;
-            fx.arm(Timer::Election, rest..=rest);
+            self.arm_election_timer(rest..=rest, fx);
         } else if self.contact.drawn_for != Some(self.contact.silent_since) {
             self.contact.drawn_for = Some(self.contact.silent_since);
-            fx.arm(Timer::Election, Duration::ZERO..=most.saturating_sub(silent));
+            self.arm_election_timer(Duration::ZERO..=most.saturating_sub(silent), fx);
         } else {
             self.campaign(cx, fx);
         }
@@ -484,7 +484,7 @@ impl Raft {
             self.leader = None;
             self.emit_role(fx);
         } else {
-            fx.arm(Timer::Election, rest..=rest);
+            self.arm_election_timer(rest..=rest, fx);
         }
     }
 
@@ -513,7 +513,7 @@ impl Raft {
         {
             self.contact.suspected = true;
             fx.note("raft.suspected", 1);
-            fx.arm(Timer::Election, Duration::ZERO..=most);
+            self.arm_election_timer(Duration::ZERO..=most, fx);
         }
     }
 

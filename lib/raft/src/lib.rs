@@ -150,6 +150,7 @@ pub mod invariants;
 mod leader;
 mod learner_delay;
 mod log;
+mod long_wait;
 mod membership;
 mod message;
 mod node;
@@ -242,6 +243,7 @@ pub struct Raft {
     recovery: Recovery,
     /// `None` until [`Raft::set_timing`].
     adaptive: Option<Adaptive>,
+    long_wait: Option<long_wait::LongWait>,
 }
 
 /// Writes before `before` may be forgotten once the write `after` is durable.
@@ -298,6 +300,7 @@ impl Raft {
             learner_delay: core::time::Duration::ZERO,
             recovery: Recovery::default(),
             adaptive: None,
+            long_wait: None,
         }
     }
 

@@ -15,7 +15,7 @@ use synod_machine::{Context, Ticket};
 
 use super::election::HardState;
 use super::read::ForwardedReads;
-use super::{Entry, Event, Fx, Index, Log, NodeId, PendingForget, Raft, SnapshotMeta, Term, Timer, Write};
+use super::{Entry, Event, Fx, Index, Log, NodeId, PendingForget, Raft, SnapshotMeta, Term, Write};
 
 /// The result of replaying the writes.
 #[derive(Debug, Default)]
@@ -121,7 +121,7 @@ impl Raft {
             && !self.is_recovering()
         {
             // The only voter need not wait for another leader.
-            fx.arm(Timer::Election, core::time::Duration::ZERO..=core::time::Duration::ZERO);
+            self.arm_election_timer(core::time::Duration::ZERO..=core::time::Duration::ZERO, fx);
             self.suspect_leader();
         } else if let Some(most) = self.config.suspicion
             && self.config.pre_vote
@@ -129,7 +129,7 @@ impl Raft {
             && self.is_promotable()
         {
             // Send a pre-vote soon. If there is a leader, it fails without any effect.
-            fx.arm(Timer::Election, most / 4..=most);
+            self.arm_election_timer(most / 4..=most, fx);
             self.suspect_leader();
         } else {
             self.arm_election(cx, fx);

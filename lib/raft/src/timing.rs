@@ -12,6 +12,8 @@
 //!   a random wait. So a node that grants a pre-vote stands back, unless it is a pre-candidate with
 //!   a better log or id. It does so once in a term, in case the rival cannot win.
 //! - **The wait for an election begins when the vote is durable**, and lasts [`Timing::election`].
+//!   A long wait shrinks with that estimate. Its timer fires after each `election_most`, which is
+//!   the moment to measure again.
 //! - **A leader announces heartbeats at rest**, by the flag `quiesce`.
 //! - **Entries are not sent twice** unless the follower lacks them: see `replication.rs`.
 //!
@@ -113,6 +115,10 @@ impl Raft {
         now.since(self.contact.heard)
     }
 
+    pub(super) fn timing(&self) -> Option<Timing> {
+        self.adaptive.as_ref().map(|adaptive| adaptive.timing)
+    }
+
     pub(super) fn set_due(&mut self, due: Option<Mono>) {
         if let Some(adaptive) = &mut self.adaptive {
             adaptive.due = due;
@@ -138,8 +144,7 @@ impl Raft {
 
     /// The time that a transfer needs beside the catching up of its target.
     pub(super) fn election_time(&self) -> Duration {
-        let timing = self.adaptive.as_ref().map(|adaptive| adaptive.timing);
-        timing.map_or(Duration::ZERO, |it| it.round_trip.saturating_add(it.sync).saturating_mul(2))
+        self.timing().map_or(Duration::ZERO, |it| it.round_trip.saturating_add(it.sync).saturating_mul(2))
     }
 
     /// The state, if the detector decides when the leader is suspected.
@@ -207,6 +212,7 @@ impl Raft {
     /// Arms a timer whose lateness shows that this node has stood still.
     pub(super) fn arm_watched(&mut self, cx: &Context<'_>, timer: Timer, wait: Duration, fx: &mut Fx) {
         self.set_due(Some(cx.now + wait));
+        self.long_wait = None;
         fx.arm(timer, wait..=wait);
     }
 
@@ -219,7 +225,7 @@ impl Raft {
             if self.vote.is_some() && self.hard_state.pending.is_some() {
                 self.arm_randomized_election(fx);
             } else if adaptive.doubts_network && adaptive.former_leader.is_some() && !rest.is_zero() {
-                fx.arm(Timer::Election, rest..=rest);
+                self.arm_election_timer(rest..=rest, fx);
             } else {
                 return false;
             }
@@ -281,7 +287,7 @@ impl Raft {
         if up && matches!(self.state, State::PreCandidate(_)) {
             adaptive.pre_votes = 0;
             let round = self.round_time();
-            fx.arm(Timer::Election, round / 2..=round);
+            self.arm_election_timer(round / 2..=round, fx);
         } else if self.leader == Some(peer) {
             if !up {
                 self.wake(cx, fx);
@@ -305,7 +311,7 @@ impl Raft {
         let Some(count) = self.detection().map(|adaptive| adaptive.pre_votes) else { return false };
         let longest = *self.election_timeout().start() / 2;
         let wait = self.round_time().saturating_mul(1 << count.min(16)).min(longest).max(self.round_time());
-        fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+        self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
         if let Some(adaptive) = &mut self.adaptive {
             (adaptive.pre_votes, adaptive.pre_voted_at) = (count.saturating_add(1), Some(cx.now));
         }
@@ -328,7 +334,7 @@ impl Raft {
             (self.state, self.leader) = (State::Follower, None);
             self.suspect_leader();
             self.emit_role(fx);
-            fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+            self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
         } else if let State::PreCandidate(votes) = &mut self.state
             && !granted
             && votes.get(&rival) == Some(&false)
@@ -354,7 +360,7 @@ impl Raft {
             let round = self.round_time().min(measured.saturating_add(self.config.election_least));
             // A rival may still win, with a vote that waits for its sync.
             let wait = round.saturating_add(adaptive.timing.sync);
-            fx.arm(Timer::Election, wait..=wait.saturating_mul(2));
+            self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
         }
     }
 }

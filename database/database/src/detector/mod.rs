@@ -291,8 +291,10 @@ impl Detector {
         // A peer that has reported nothing is taken to be like this node.
         let sync_of = |id| self.report_of(id, now).map_or(own_sync, |report| report.sync);
         timing.sync = quickest_majority(voters, sync_of).unwrap_or_default().min(most);
-        // The longest round trip to a living voter counts. That to the last leader is the freshest.
-        let last_leader = self.heartbeats.as_ref().map(|heartbeats| heartbeats.leader);
+        // The longest round trip to a living voter counts. That to the last leader is the freshest,
+        // until the others have been pinged again.
+        let is_fresh = raft.leader_silence(now) < self.unit * probes::FOLLOWER_ELECTIONS;
+        let last_leader = self.heartbeats.as_ref().filter(|_| is_fresh).map(|heartbeats| heartbeats.leader);
         let counts = |id: NodeId, peer: &Peer| {
             last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
         };

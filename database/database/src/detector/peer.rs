@@ -74,7 +74,8 @@ impl Peer {
     /// Notes the answer to a ping. `is_queued` if large messages have delayed it.
     pub fn answered(&mut self, cx: &Context<'_>, round_trip: Duration, clock: Duration, is_queued: bool) {
         (self.unanswered, self.asked_around, self.helper) = (None, None, None);
-        if !is_queued {
+        // A queue can only have added to it, so a shorter one always counts.
+        if !is_queued || self.round_trip.is_some_and(|earlier| round_trip < earlier) {
             self.round_trip = Some(round_trip);
         }
         // The origin follows from the monotonic clock, so a step of the wall clock does no harm.

@@ -26,7 +26,7 @@ pub(crate) trait Outlet {
 }
 
 /// The election timeouts between two pings of a member that does not lead.
-const FOLLOWER_ELECTIONS: u32 = 4;
+pub(super) const FOLLOWER_ELECTIONS: u32 = 4;
 /// In a larger cluster such a member sends this many pings in an election timeout.
 const FOLLOWER_PINGS_MAX: u32 = 4;
 /// The members that are asked to ping another: all of a cluster of five.

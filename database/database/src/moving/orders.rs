@@ -89,7 +89,7 @@ pub async fn rehearse_switch(host: &impl Host, order: Order) -> Result<(), MoveE
         }
     };
     let has_gone_on = host.until(|it| it.state.epoch != state.epoch).map(|_| Err(MoveError::Outdated));
-    // An order would be repeated after some errors, and its caller would see no time-out.
+    // A rehearsal is not repeated and changes nothing, so each of its errors is a plain refusal.
     race(has_gone_on, checked).await.map_err(|error| MoveError::Obstacle(error.to_string()))
 }
 

@@ -16,7 +16,7 @@ use super::host::{Host, MoveError, changes_of, check_replies};
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
 
-/// A tenth of the usual bump of a restore. etcd needs hours of its highest load for as many.
+/// A tenth of the usual bump of a restore. etcd needs an hour of its highest load for as many.
 const BUMP_MIN: Revision = 100_000_000;
 
 /// What the changes of one revision show about two histories.

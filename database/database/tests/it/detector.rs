@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_database::MemberMessage;
 use synod_database::detector::{Cause, Motive, Notice};
 use synod_database::raft::Term;
 use synod_machine::{Input, NodeId};
@@ -205,4 +206,26 @@ fn the_last_round_trip_of_a_member_that_is_gone_delays_no_election() {
     members.0.cut = cut;
     members.pass(ms(900));
     assert!(members.leader().0 > term);
+}
+
+// Guarantee (node): The long waits for an election during a stall end soon after the stall.
+#[test]
+fn a_leader_is_elected_soon_after_a_stall_of_the_network() {
+    for seed in SEEDS {
+        let mut members = Members::settled(&NODES, seed);
+        let (_, leader) = members.leader();
+        members.0.delay = Delay::Constant(ms(5_000));
+        members.pass(ms(12_000));
+        members.0.crash(leader, 0);
+        members.set_links(|_, peer| peer == leader, false);
+        // The survivors measure the long round trips, but no election gets through.
+        for _ in 0..60 {
+            members.pass(ms(500));
+            members.0.network.retain(|it| matches!(it.message, Message::Member(MemberMessage::Probe(_))));
+        }
+        members.0.delay = Delay::micros(400, 600);
+        members.0.network.clear();
+        members.pass(ms(12_000));
+        assert_ne!(members.leader().1, leader, "seed {seed}");
+    }
 }

@@ -22,6 +22,7 @@
 //! # Guarantees
 //! The size never includes more than etcd would store, except for history that a hold keeps
 //! (`retention.rs`), and, until the repair, for compacted versions whose successors were lost.
+//! Those may stay counted if keys were lost too, and the store was reopened before their repair.
 //!
 //! It is too low while the store is being counted, while range tombstones are expanded, and while
 //! compacted history is being removed: new data is then assumed to take the place of that history,
