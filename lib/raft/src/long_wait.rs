@@ -1,8 +1,9 @@
-//! Waits for an election that a stall of the network or the disks has made long.
+//! Waits for an election that a stall of the network has made long.
 //!
 //! Such a wait lasts up to a hundred election timeouts, and the stall may end at any moment. So it
 //! passes in parts. After each part the program can measure again, and the rest shrinks with the
-//! estimate.
+//! round trip. The share of the disks stays: a candidate's own disk is idle and looks quick, while
+//! those of its voters are still syncing.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -16,18 +17,21 @@ const LENGTHS: u32 = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LongWait {
     rest: Duration,
-    /// The estimate of an election for which `rest` is right.
-    estimate: Duration,
+    /// The round trip for which `rest` is right.
+    round_trip: Duration,
+    /// The time of a sync when the wait began.
+    sync: Duration,
 }
 
 impl LongWait {
-    /// The same wait under a newer estimate. It never grows, or a stall would postpone it forever.
-    fn revised(self, estimate: Duration) -> LongWait {
-        if estimate >= self.estimate {
+    /// The same wait under a newer round trip. It never grows, or a stall would postpone it forever.
+    fn revised(self, round_trip: Duration) -> LongWait {
+        if round_trip >= self.round_trip {
             return self;
         }
-        let nanos = self.rest.as_nanos().saturating_mul(estimate.as_nanos()) / self.estimate.as_nanos();
-        LongWait { rest: Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)), estimate }
+        let [before, now] = [self.round_trip, round_trip].map(|it| it.saturating_add(self.sync).as_nanos());
+        let nanos = self.rest.as_nanos().saturating_mul(now) / before;
+        LongWait { rest: Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)), round_trip, ..self }
     }
 }
 
@@ -35,11 +39,11 @@ impl Raft {
     /// Arms the election timer for a time in `wait`, in place of any earlier wait.
     pub(super) fn arm_election_timer(&mut self, wait: RangeInclusive<Duration>, fx: &mut Fx) {
         self.long_wait = None;
-        match self.timing_of_stall() {
+        match self.timing().filter(|timing| timing.round_trip > self.short_round_trip()) {
             Some(timing) if self.leader.is_none() && *wait.end() > self.config.election_most => {
                 let step = wait.end().saturating_sub(*wait.start()) / LENGTHS;
                 let rest = wait.start().saturating_add(step * fx.choose("wait for an election", LENGTHS));
-                self.arm_next_part(LongWait { rest, estimate: timing.election }, fx);
+                self.arm_next_part(LongWait { rest, round_trip: timing.round_trip, sync: timing.sync }, fx);
             }
             _ => fx.arm(Timer::Election, wait),
         }
@@ -48,13 +52,13 @@ impl Raft {
     /// Handles the election timer during a long wait. Returns false if no wait remains.
     pub(super) fn continue_long_wait(&mut self, fx: &mut Fx) -> bool {
         let Some((wait, timing)) = self.long_wait.take().zip(self.timing()) else { return false };
-        self.arm_next_part(wait.revised(timing.election), fx);
+        self.arm_next_part(wait.revised(timing.round_trip.max(self.short_round_trip())), fx);
         true
     }
 
-    /// The estimates, if a round trip and a sync take more than half an election timeout.
-    fn timing_of_stall(&self) -> Option<Timing> {
-        self.timing().filter(|it| it.round_trip.saturating_add(it.sync) > self.config.election_least / 2)
+    /// The longest round trip that the usual wait allows for.
+    fn short_round_trip(&self) -> Duration {
+        self.config.election_least / 2
     }
 
     fn arm_next_part(&mut self, wait: LongWait, fx: &mut Fx) {
@@ -62,5 +66,21 @@ impl Raft {
         let rest = wait.rest - part;
         self.long_wait = (!rest.is_zero()).then_some(LongWait { rest, ..wait });
         fx.arm(Timer::Election, part..=part);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Guarantee (raft): A wait that slow disks have made long does not shrink.
+    #[test]
+    fn only_the_share_of_the_network_shrinks() {
+        let seconds = Duration::from_secs;
+        let rest = |sync, round_trip| {
+            let wait = LongWait { rest: seconds(40), round_trip: seconds(8), sync: seconds(sync) };
+            wait.revised(seconds(round_trip)).rest.as_secs()
+        };
+        assert_eq!([rest(0, 9), rest(0, 2), rest(8, 0)], [40, 10, 20]);
     }
 }

@@ -12,7 +12,7 @@
 //!   a random wait. So a node that grants a pre-vote stands back, unless it is a pre-candidate with
 //!   a better log or id. It does so once in a term, in case the rival cannot win.
 //! - **The wait for an election begins when the vote is durable**, and lasts [`Timing::election`].
-//!   A long wait shrinks with that estimate. Its timer fires after each `election_most`, which is
+//!   A long wait shrinks with the round trip. Its timer fires after each `election_most`, which is
 //!   the moment to measure again.
 //! - **A leader announces heartbeats at rest**, by the flag `quiesce`.
 //! - **Entries are not sent twice** unless the follower lacks them: see `replication.rs`.
