@@ -8,7 +8,7 @@
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use super::{Fx, Raft, Timer, Timing};
+use super::{Fx, Raft, Timer};
 
 /// The number of lengths between which a long wait is drawn.
 const LENGTHS: u32 = 64;
