@@ -49,10 +49,11 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
     let all = crossings(&pieces, millis);
     let is_small = |rank: &usize| {
         let before = pieces[..*rank].last().copied().or(line.snapshots.first());
-        let step = before.zip(pieces.get(*rank)).map(|(before, after)| before.millis..after.millis);
-        step.is_some_and(|step| step.contains(&millis) && step.end - step.start <= STEP_MILLIS_MAX)
+        before
+            .zip(pieces.get(*rank))
+            .is_some_and(|(before, piece)| runs_through(archive, before, piece, millis))
     };
-    let mut likely = Vec::from_iter(all.iter().copied().filter(is_small));
+    let mut likely = Vec::from_iter(all.iter().copied().filter(|rank| all.len() == 1 || is_small(rank)));
     if likely.is_empty() {
         // A line that begins after the time has not crossed it there.
         let begins_later = all.len() > 1 && line.snapshots.first().is_none_or(|file| file.millis > millis);
@@ -76,6 +77,18 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
         );
     }
     Ok(goal)
+}
+
+/// Whether the clock passes a time in a small step between two files. A merged piece has many steps.
+fn runs_through(archive: &Archive, before: &File, piece: &File, millis: u64) -> bool {
+    let is_small = |from: u64, to: u64| (from..to).contains(&millis) && to - from <= STEP_MILLIS_MAX;
+    if is_small(before.millis, piece.millis) {
+        return true;
+    }
+    // A piece that cannot be read may have the time too.
+    let Some(Ok(frames)) = archive.read(&[piece]).next() else { return true };
+    let readings = Vec::from_iter([before.millis].into_iter().chain(frames.iter().map(|frame| frame.millis)));
+    readings.windows(2).any(|step| is_small(step[0], step[1]))
 }
 
 /// The ranks at which the names of the pieces pass a time. There is at least one.
@@ -258,18 +271,34 @@ mod tests {
         error: impl Fn(i64) -> i64,
         seconds: &[i64],
     ) -> Vec<Option<Revision>> {
+        revisions_in_pieces(0, marked, error, seconds)
+    }
+
+    /// The same, where one piece has all revisions up to `merged`.
+    fn revisions_in_pieces(
+        merged: Revision,
+        marked: impl Fn(i64) -> Option<i64>,
+        error: impl Fn(i64) -> i64,
+        seconds: &[i64],
+    ) -> Vec<Option<Revision>> {
         let directory = tempfile::tempdir().unwrap();
         let line = Line { number: 1, id: 7, ..Line::default() };
         fs::create_dir(directory.path().join(line.folder())).unwrap();
         let at = |revision: i64| Position { revision, index: revision.unsigned_abs() };
+        let mut frames = Vec::new();
         for revision in 2..100 {
             let millis = millis_of(revision + error(revision));
             let marks =
                 Vec::from_iter(marked(revision).map(|second| Mark { millis: millis_of(second), revision }));
             let frame =
                 Frame { after: revision - 1, until: revision, revision, millis, marks, ..Frame::default() };
-            let path = line.piece_path(at(revision - 1), at(revision), millis, false);
-            fs::write(directory.path().join(&path), piece::encode(&path, &frame.to_bytes())).unwrap();
+            frame.encode(&mut frames);
+            if revision >= merged {
+                let after = if revision == merged { 1 } else { revision - 1 };
+                let path = line.piece_path(at(after), at(revision), millis, false);
+                fs::write(directory.path().join(&path), piece::encode(&path, &frames)).unwrap();
+                frames.clear();
+            }
         }
         for revision in [1, 50] {
             let path = line.snapshot_path(at(revision), millis_of(revision + error(revision)), false);
@@ -314,5 +343,13 @@ mod tests {
         let lasting = |second| if second >= 80 { -70 } else { 0 };
         let found = revisions(|second| Some(second + lasting(second)), lasting, &[5, 20]);
         assert_eq!(found, [Some(5), None]);
+    }
+
+    #[test]
+    fn a_merged_piece_is_no_leap() {
+        // Each revision takes five seconds, and the clock goes back by 180 at revision 70.
+        let error = |second: i64| second * 4 - if second >= 70 { 180 } else { 0 };
+        let found = revisions_in_pieces(60, |second| Some(second + error(second)), error, &[100, 250]);
+        assert_eq!(found, [Some(20), None]);
     }
 }

@@ -147,7 +147,7 @@ fn check_unknown(
     is_first: bool,
 ) -> Result<(), Failure> {
     // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
-    let is_begun = replaced.is_some_and(|it| !it.has_snapshot);
+    let is_begun = replaced.is_some_and(|it| !has_files(it));
     let is_unused = lines.iter().all(Line::is_empty);
     if !is_begun && !is_unused {
         return Err(Failure::usage(format!(
