@@ -237,6 +237,9 @@ impl Campaign {
         let until = if is_cut_short {
             let until = self.nemesis.force_new_cluster().await?;
             self.shared.journal().rewind(until);
+            if let Some(standby) = self.standby.as_mut().filter(|_| self.base.revision > 1) {
+                standby.check_last_copy(&self.base).await?;
+            }
             self.renew_standby()?;
             until
         } else {

@@ -17,7 +17,8 @@ impl Campaign {
     pub(super) async fn restore(&mut self) -> anyhow::Result<()> {
         let before = self.base.clone();
         self.window(&Action::SaveSnapshot).await?;
-        let until = std::mem::replace(&mut self.base, before).revision;
+        let lost = std::mem::replace(&mut self.base, before);
+        let until = lost.revision;
         let changes = self.histories(until).await?.swap_remove(0).1;
 
         let restored = self.nemesis.restore().await?;
@@ -33,6 +34,9 @@ impl Campaign {
             self.base.revision = revision;
         }
         self.begin_epoch();
+        if let Some(standby) = &mut self.standby {
+            standby.outlive_restore(&lost).await?;
+        }
         self.renew_standby()?;
         self.window(&Action::MeetOldMember(restored)).await.map(drop)
     }

@@ -1,19 +1,29 @@
 //! A standby beside the faults. Its members are killed too. After each window it must have the
 //! same history as the cluster, and the same hash.
+//!
+//! An operator forces a switch while the primary runs, which must be refused. When the primary is
+//! restored or forced to a new cluster, the standby must keep its keys. After a restore its status
+//! must fail too, and the forced switch that it advises must lead with these keys.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use synod_check::etcd::Change;
+use synod_check::specification::key_value::Pair;
 use synod_load::Rng;
 use synod_test_cluster::{Cluster, Place};
+use tokio::process::Command;
 
 use crate::journal::Shared;
+use crate::replay::Replay;
 use crate::testbed::MEMBERS;
-use crate::waiting::{WAIT_MAX, until};
+use crate::waiting::{WAIT_MAX, output, until};
 use crate::watcher::history_of;
+
+/// The command that the status advises for a last copy.
+const FORCE: &str = "move switch --force";
 
 #[derive(Debug)]
 pub struct Standby {
@@ -21,6 +31,8 @@ pub struct Standby {
     directory: PathBuf,
     shared: Shared,
     rng: Rng,
+    /// An address at which nothing listens.
+    nowhere: Place,
 }
 
 impl Standby {
@@ -39,7 +51,8 @@ impl Standby {
             ]);
         }
         cluster.members.iter_mut().for_each(|member| member.arguments.extend(flags.iter().map(Into::into)));
-        let mut standby = Standby { cluster, directory: directory.to_owned(), shared, rng };
+        let nowhere = Place::on_loopback(1)?.remove(0);
+        let mut standby = Standby { cluster, directory: directory.to_owned(), shared, rng, nowhere };
         standby.heal().map(|()| standby)
     }
 
@@ -89,6 +102,71 @@ impl Standby {
             member.log_tail()
         );
         shared.count("histories of the standby");
+        self.try_orders().await?;
         Ok(history)
+    }
+
+    /// While the status shows no problem, a switch would work, and a forced one is refused.
+    async fn try_orders(&self) -> anyhow::Result<()> {
+        // The primary may be compacting, or electing a leader.
+        until("a switch that would work", async || self.run("move switch --dry-run").await).await?;
+        let forced = self.run("move switch --force --dry-run").await.map_err(|error| error.to_string());
+        let is_refused = forced.as_ref().is_err_and(|text| text.contains("so switch without --force"));
+        ensure!(is_refused, "Expected that a standby is not forced beside its primary, found {forced:?}.");
+        self.shared.count("refused forced switches of the standby");
+        Ok(())
+    }
+
+    /// Demands the model's keys, after the primary has gone on with another history.
+    pub async fn check_last_copy(&mut self, model: &Replay) -> anyhow::Result<()> {
+        self.heal()?;
+        let endpoint = self.cluster.members[self.rng.index(MEMBERS)].endpoint();
+        let read = async || Ok(self.shared.connect(&endpoint).await?.all_keys(model.revision).await?.1);
+        let found = until("the standby's last copy", read).await?;
+        ensure!(found.iter().eq(model.pairs()), "The standby has other keys at revision {}.", model.revision);
+        self.shared.count("last copies of the standby");
+        Ok(())
+    }
+
+    /// Judges the status after a restore of the primary, and does what it advises.
+    pub async fn outlive_restore(&mut self, model: &Replay) -> anyhow::Result<()> {
+        let status = until("a standby that reports the restore", async || {
+            let status =
+                self.run("move status").await.err().context("the status shows no problem")?.to_string();
+            ensure!(status.contains(FORCE), "{status}");
+            Ok(status)
+        });
+        let status = status.await?;
+        self.check_last_copy(model).await?;
+        // For this standby, that is as good as a primary that was stopped.
+        for member in &mut self.cluster.members {
+            member.kill();
+            let follow = member.arguments.iter_mut().find(|it| it.to_string_lossy().starts_with("--follow="));
+            *follow.context("a standby has --follow")? =
+                format!("--follow=http://{}", self.nowhere.client).into();
+        }
+        self.heal()?;
+        let endpoint = self.cluster.members[0].endpoint();
+        let mut connection = until("a standby that serves", async || {
+            let connection = self.shared.connect(&endpoint).await?;
+            ensure!(connection.move_state().await?["is_current"] == true, "it has no leader");
+            Ok(connection)
+        })
+        .await?;
+        let lasting =
+            |(_, keys): (u64, Vec<Pair>)| Vec::from_iter(keys.into_iter().filter(|it| it.lease == 0));
+        let before = lasting(connection.all_keys(0).await?);
+        self.run(FORCE).await.with_context(|| format!("The advice does not work: {status}"))?;
+        ensure!(lasting(connection.all_keys(0).await?) == before, "The forced switch has changed keys.");
+        self.run("put forced yes").await?;
+        self.shared.count("forced switches of the standby");
+        Ok(())
+    }
+
+    async fn run(&self, words: &str) -> anyhow::Result<String> {
+        let mut command = Command::new(&self.cluster.members[0].program.path);
+        command.args(words.split(' ')).arg(format!("--endpoints={}", self.cluster.endpoints().join(",")));
+        command.args(self.shared.login().map(|login| format!("--user={}:{}", login.name, login.password)));
+        output(command.arg("--command-timeout=60s")).await
     }
 }

@@ -10,6 +10,7 @@ mod failures;
 pub mod figures;
 mod kills;
 mod kubeadm;
+mod large;
 mod manual;
 pub mod pair;
 
@@ -45,6 +46,10 @@ pub struct Move {
     /// The size of that copy. The temporary directory needs about seven times as much room
     #[arg(long, default_value_t = 2_000, value_name = "MB", requires = "figures")]
     copy_mb: u64,
+    /// Move an etcd with so many keys of 2 kB instead, return it and move it again, while it is
+    /// written and compacted. A million need about 25 GB in the temporary directory
+    #[arg(long, value_name = "KEYS", conflicts_with_all = ["only", "short", "figures"])]
+    large: Option<u64>,
     /// The seed of the clients' random choices
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -85,7 +90,7 @@ enum Trial {
 impl Move {
     /// Runs the command.
     pub async fn run(self) -> anyhow::Result<()> {
-        let find = if self.figures { Program::find } else { Program::find_checked };
+        let find = if self.figures || self.large.is_some() { Program::find } else { Program::find_checked };
         let (synod, etcds) = (find(ServerKind::Synod, self.program.clone())?, self.etcds()?);
         let last = &etcds[etcds.len() - 1..];
         let trials = match &self.only[..] {
@@ -103,6 +108,9 @@ impl Move {
             if self.figures {
                 return figures::run(&setting(&last[0], "figures", self.seed), self.short, self.copy_mb)
                     .await;
+            }
+            if let Some(keys) = self.large {
+                return large::run(&setting(&last[0], "large", self.seed), keys).await;
             }
             let mut failed = Vec::new();
             for &trial in trials.iter().take_while(|_| !stop.is_set()) {
