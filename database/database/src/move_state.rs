@@ -14,6 +14,7 @@ use crate::codec::{decode_stored, record, variants};
 use crate::level::Level;
 
 pub(crate) const META_MOVE: &[u8] = b"move";
+pub(crate) const META_PROOFS: &[u8] = b"move proofs";
 /// The topic of the note that says that the source has another history than the copy.
 pub(crate) const HISTORY_TOPIC: &str = "history";
 
@@ -114,6 +115,15 @@ impl Fence {
     pub const OVERRULED: Fence = Fence { epoch: u32::MAX, is_raised: false };
 }
 
+/// What protects the last copy of a standby. It is stored apart, so 0.1.4 still opens the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Proofs {
+    /// The revision in the witness that the primary has confirmed (`moving/witness.rs`).
+    pub witnessed: Option<Revision>,
+    /// The revision of the whole copy that the leader has saved (`moving/saved_copy.rs`).
+    pub(crate) saved: Option<Revision>,
+}
+
 /// The state of a move.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MoveState {
@@ -156,6 +166,8 @@ pub struct MoveState {
     pub forced_at: Option<Revision>,
     /// The fences of this cluster's standbys, by their ids. At most one is raised.
     pub(crate) fences: BTreeMap<u32, Fence>,
+    /// What protects the last copy.
+    pub proofs: Proofs,
 }
 
 /// An entry of the log. It is refused if the move has gone on since `epoch`.
@@ -228,9 +240,33 @@ pub(crate) enum Step {
     ForceStale {
         skipped: u64,
     },
-    /// A standby leaves its witness (`moving/witness.rs`) with this time at its primary.
-    /// Without a time it only asks for that witness, and is no entry.
-    Witness(Option<u64>),
+    /// A standby leaves its witness at its primary, if that has one of at least the revision `least`.
+    Witness {
+        revision: Revision,
+        least: Option<Revision>,
+        holds_history: bool,
+    },
+    /// A standby asks for its witness. This is no entry.
+    AskWitness,
+    /// The same, and for the changes from a revision on, which may be compacted.
+    AskHistory(Revision),
+    /// A primary no longer keeps the history after this witness.
+    Lapse {
+        standby: u32,
+        revision: Revision,
+    },
+    /// See [`Proofs::witnessed`].
+    Witnessed(Option<Revision>),
+    /// See [`Proofs::saved`].
+    Saved(Revision),
+    /// Ends a base that is the saved copy of a revision, and does what `Force` does.
+    Revert {
+        page: u32,
+        revision: Revision,
+        skipped: u64,
+    },
+    /// The copy goes back to `Copying`, for this reason, and keeps what it has.
+    FallBehind(String),
     /// As `Identify`, for a source with a new id, whose term may be lower.
     Replace {
         cluster_id: u64,
@@ -263,7 +299,9 @@ record!(MoveState {
     complete,
     forced_at,
     fences,
+    proofs as skipped,
 });
+record!(Proofs { witnessed, saved });
 record!(Fence { epoch, is_raised });
 record!(MoveChange { epoch, standby, step });
 variants!(Step {
@@ -284,18 +322,33 @@ variants!(Step {
     14 => Fence(is_raised),
     15 => Force { skipped },
     16 => ForceStale { skipped },
-    17 => Witness(at),
     18 => Replace { cluster_id, term },
+    19 => Witness { revision, least, holds_history },
+    20 => AskWitness,
+    21 => AskHistory(from),
+    22 => Lapse { standby, revision },
+    23 => Witnessed(revision),
+    24 => Saved(revision),
+    25 => Revert { page, revision, skipped },
+    26 => FallBehind(reason),
 });
 
 impl MoveState {
-    pub(crate) fn load(stored: Option<Bytes>) -> Result<MoveState, StoreError> {
-        Ok(decode_stored(stored, "records of the move")?.unwrap_or_default())
+    /// The state in a store, whose metadata `meta` reads.
+    pub(crate) fn load(
+        meta: impl Fn(&[u8]) -> Result<Option<Bytes>, StoreError>,
+    ) -> Result<MoveState, StoreError> {
+        let mut state: MoveState =
+            decode_stored(meta(META_MOVE)?, "records of the move")?.unwrap_or_default();
+        if state.is_standby {
+            state.proofs = decode_stored(meta(META_PROOFS)?, "proofs of the standby")?.unwrap_or_default();
+        }
+        Ok(state)
     }
 
     /// The state in a view.
     pub fn of<S: Reader>(view: &View<S>) -> Result<MoveState, StoreError> {
-        MoveState::load(view.meta(META_MOVE)?)
+        MoveState::load(|name| view.meta(name))
     }
 
     /// The standby whose fence is raised.
@@ -323,11 +376,35 @@ impl MoveState {
         self.notes.get(HISTORY_TOPIC).map(String::as_str)
     }
 
+    /// Whether the store has all keys of its revision. During the base of a copy it lacks some.
+    pub fn is_whole(&self) -> bool {
+        self.phase != Phase::Idle && self.next_page.is_none()
+    }
+
+    /// The revision of a standby's last whole copy, while the store has only a part of the next one.
+    pub fn saved_revision(&self) -> Option<Revision> {
+        self.proofs.saved.filter(|_| self.next_page.is_some())
+    }
+
+    /// Whether the store or a saved copy has a whole state.
+    pub fn has_last_copy(&self) -> bool {
+        self.is_whole() || self.saved_revision().is_some()
+    }
+
+    /// Whether the copy is whole, but too far behind for clients to wait for it.
+    pub fn has_fallen_behind(&self) -> bool {
+        self.phase == Phase::Copying && !self.refusal.is_empty()
+    }
+
+    /// Whether the leader knows of no problem, and the hashes were equal.
+    pub fn is_in_step(&self) -> bool {
+        self.notes.is_empty() && self.equal.is_some()
+    }
+
     /// Whether a copy that does not follow may be forced to lead. A stale copy of a sound etcd may
     /// not: it lacks changes that this cluster has acknowledged, and etcd still has.
     pub fn may_lead_while_stale(&self) -> bool {
-        let is_whole = self.phase.passes_reads_on() && self.next_page.is_none();
-        is_whole && (self.is_standby || self.parting().is_some())
+        self.phase.passes_reads_on() && self.has_last_copy() && (self.is_standby || self.parting().is_some())
     }
 
     /// Whether this cluster was a standby, and has taken over without its primary's answer.
@@ -350,7 +427,7 @@ impl MoveState {
                     known <= Some(&fence(*is_raised)) && self.fenced_by().is_none_or(|other| other == *id)
                 }
                 Step::Mirror { .. } | Step::Leases(_) => known == Some(&fence(true)),
-                Step::Witness(at) => at.is_some(),
+                Step::Witness { .. } => true,
                 _ => false,
             };
         }
@@ -370,8 +447,16 @@ impl MoveState {
             | Step::Unequal
             | Step::Note { .. } => phase != Finished,
             Step::Complete(..) => phase.source_leads(),
-            Step::Fence(_) | Step::Witness(_) => false,
-            Step::ForceStale { .. } => is_current && self.may_lead_while_stale(),
+            Step::Fence(_) | Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
+            // It concerns no move of this cluster, and so has no epoch.
+            Step::Lapse { .. } => return true,
+            Step::Witnessed(_) => self.is_standby && phase.is_under_way(),
+            Step::Saved(_) => self.is_standby && phase == Stale && self.is_whole(),
+            Step::Revert { page, revision, .. } => {
+                phase == Copying && self.next_page == Some(*page) && self.saved_revision() == Some(*revision)
+            }
+            Step::FallBehind(_) => is_current && phase == Following && !self.is_standby,
+            Step::ForceStale { .. } => is_current && self.is_whole() && self.may_lead_while_stale(),
             Step::Force { .. } if phase.is_under_way() => is_current && phase == Switching,
             Step::Force { .. } => self.is_fenced(),
             Step::Order(order) => {
@@ -421,17 +506,24 @@ impl MoveChange {
     }
 
     pub(crate) fn enters_phase(&self) -> bool {
-        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::Fence(_))
+        matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::FallBehind(_) | Step::Fence(_))
             || self.skips_revisions()
     }
 
     pub(crate) fn skips_revisions(&self) -> bool {
-        matches!(self.step, Step::Force { .. } | Step::ForceStale { .. })
+        matches!(self.step, Step::Force { .. } | Step::ForceStale { .. } | Step::Revert { .. })
     }
 
     pub(crate) fn level(&self) -> Level {
         match self.step {
-            Step::ForceStale { .. } | Step::Witness(_) | Step::Replace { .. } => Level::WITNESSES,
+            Step::ForceStale { .. }
+            | Step::Replace { .. }
+            | Step::Witness { .. }
+            | Step::Lapse { .. }
+            | Step::Witnessed(_)
+            | Step::Saved(_)
+            | Step::Revert { .. }
+            | Step::FallBehind(_) => Level::WITNESSES,
             _ if self.standby.is_some() => Level::FENCES,
             _ => Level::MOVE,
         }
@@ -462,7 +554,14 @@ impl fmt::Debug for MoveChange {
             Step::Fence(true) => f.write_str("raise a fence"),
             Step::Fence(false) => f.write_str("lift a fence"),
             Step::Force { .. } | Step::ForceStale { .. } => f.write_str("lead by force"),
-            Step::Witness(_) => f.write_str("leave a witness"),
+            Step::Witness { revision, .. } => write!(f, "leave a witness of revision {revision}"),
+            Step::AskWitness => f.write_str("ask for the witness"),
+            Step::AskHistory(from) => write!(f, "ask for the history from revision {from}"),
+            Step::Lapse { revision, .. } => write!(f, "release the history from revision {revision}"),
+            Step::Witnessed(_) => f.write_str("note the witness"),
+            Step::Saved(revision) => write!(f, "the copy of revision {revision} is saved"),
+            Step::Revert { revision, .. } => write!(f, "lead by force with the copy of revision {revision}"),
+            Step::FallBehind(_) => f.write_str("pass all requests on"),
             Step::Replace { cluster_id, .. } => write!(f, "the source is now cluster {cluster_id:x}"),
         }
     }

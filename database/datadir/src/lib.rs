@@ -41,6 +41,7 @@ pub mod requests;
 mod restore;
 mod restore_error;
 pub mod salvage;
+pub mod saved_copy;
 #[doc(hidden)]
 pub mod scrub;
 pub mod set_aside;

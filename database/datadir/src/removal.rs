@@ -20,6 +20,8 @@ pub(crate) const RESERVE: &str = "reserve";
 pub(crate) const CONDITION: &str = "condition";
 pub(crate) const FORCED: &str = "forced";
 pub(crate) const POSTPONED: &str = "db.postponed";
+/// The beginning of the names of a standby's saved copies.
+pub(crate) const SAVED_COPY_PREFIX: &str = "saved-copy-";
 
 /// Why no data is lost.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +31,8 @@ pub(crate) enum Proof {
     Unfinished,
     /// It is a link, a mark or the reserve.
     HoldsNoData,
+    /// It is a standby's saved copy of `revision`, and the member has a whole one of `whole_at`.
+    Superseded { revision: i64, whole_at: i64 },
 }
 
 /// Removes a file, or with [`Proof::Unfinished`] a whole directory.
@@ -51,6 +55,15 @@ pub(crate) fn remove(path: &Path, proof: Proof) -> io::Result<()> {
             assert!(
                 is_mark || found.is_symlink(),
                 "expected a mark or a link to remove, found {}",
+                path.display()
+            );
+            fs::remove_file(path)
+        }
+        Proof::Superseded { revision, whole_at } => {
+            let is_saved_copy = path.ends_with(format!("{SAVED_COPY_PREFIX}{revision}.db"));
+            assert!(
+                is_saved_copy && revision < whole_at,
+                "expected a saved copy from before revision {whole_at} to remove, found {}",
                 path.display()
             );
             fs::remove_file(path)

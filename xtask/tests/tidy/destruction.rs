@@ -52,6 +52,7 @@ const ACTS: &[Act] = &[
             "database/datadir/src/checked_file.rs",
             "database/datadir/src/etcd_files/take_over.rs",
             "database/datadir/src/restore.rs",
+            "database/datadir/src/saved_copy.rs",
             "database/datadir/src/set_aside.rs",
         ],
         is_in_manual: true,

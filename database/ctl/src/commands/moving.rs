@@ -4,18 +4,19 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use synod_api::etcdserverpb::alarm_request::AlarmAction;
-use synod_api::etcdserverpb::{AlarmMember, AlarmRequest};
+use synod_api::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
 use synod_api::moving::moving_client::MovingClient;
 use synod_api::moving::{OrderRequest, StateRequest, StateResponse};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::progress::show_while;
-use synod_cli_support::{Exit, Failure};
+use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::format_time;
 use synod_client::{Client, Repeat, call, words};
-use synod_database::moving::is_fence;
-use synod_database::moving::orders::REHEARSAL;
+use synod_database::moving::orders::{FENCE, REHEARSAL};
+use synod_database::moving::{FENCE_BY_HAND, is_fence};
 
 use super::Context;
+use super::shard::confirm;
 use crate::format::Format;
 
 /// What etcd answers to Synod's own service.
@@ -63,6 +64,18 @@ pub enum Command {
         #[arg(long)]
         force: bool,
     },
+    /// Stop all changes at an etcd or a primary that has come back after a forced switch
+    #[command(
+        before_help = "Example:\n  synod move fence --endpoints old-1:2379\n\n`synod move back --force` lifts the fence.\n"
+    )]
+    Fence {
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+        /// Only show which cluster would be fenced
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 /// Runs a command.
@@ -94,6 +107,18 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
             failed => failed,
         },
         Command::Finish { force } => order("finished", force, false).await,
+        Command::Fence { yes, dry_run } => {
+            name_cluster(&client).await?;
+            if dry_run {
+                return Ok(Exit::Fine);
+            } else if !yes {
+                confirm()?;
+            }
+            match order(FENCE, false, false).await {
+                Err(failure) if is_etcd(&failure) => return fence_etcd(context, &client).await,
+                response => response,
+            }
+        }
     };
     let not_synod =
         || Failure::usage("this server is etcd or an older Synod; give the --endpoints of the new cluster");
@@ -121,9 +146,11 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
 fn advice_on_fence(is_standby: bool) -> &'static str {
     if is_standby {
         "the primary may not be fenced, and would take changes if it came back\n\
-         This cluster fences it then, unless it was restored, but only while its members have --follow"
+         This cluster fences it then, unless it was restored, but only while its members have --follow\n\
+         Otherwise run `synod move fence` with its --endpoints"
     } else {
-        "etcd may not be fenced, and would take changes if it came back. Make sure that it stays down"
+        "etcd may not be fenced, and would take changes if it came back\n\
+         Make sure that it stays down, or run `synod move fence` with its --endpoints"
     }
 }
 
@@ -151,6 +178,32 @@ async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Fai
         }
         failure
     })
+}
+
+/// The wrong --endpoints would stop the cluster that leads, so this names the one that it has reached.
+async fn name_cluster(client: &Client) -> Result<(), Failure> {
+    let header = client.status().await?.header.unwrap_or_default();
+    note!(
+        "The fence stops all changes of cluster {:x}, which is at revision {}.",
+        header.cluster_id,
+        header.revision
+    );
+    Ok(())
+}
+
+async fn fence_etcd(context: &Context, client: &Client) -> Result<Exit, Failure> {
+    let request = AlarmRequest {
+        action: AlarmAction::Activate.into(),
+        member_id: FENCE_BY_HAND,
+        alarm: AlarmType::Corrupt.into(),
+    };
+    call!(client, Allowed, maintenance.alarm(request)).await?;
+    let mut printer = context.printer();
+    printer.line(match printer.format {
+        Format::Json => r#"{"phase":"fenced"}"#,
+        _ => "phase       fenced: etcd has the alarm CORRUPT, and refuses all changes",
+    })?;
+    Ok(Exit::Fine)
 }
 
 async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure> {

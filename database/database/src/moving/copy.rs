@@ -7,28 +7,46 @@
 //! A copy may take longer than the source keeps its history. So a watch is opened before the
 //! snapshot, and its revisions wait on disk until the snapshot is copied.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use futures_util::FutureExt as _;
 use futures_util::future::join3;
-use synod_storage::mvcc::{Revision, StoreError};
+use synod_machine::Mono;
+use synod_storage::mvcc::{KeyChange, LeaseId, Revision, StoreError};
 
 use super::feed::{bytes_of, fill_batch};
 use super::host::{Changes as _, Host, MoveError, Snapshot, Source, SourceStatus, Spool, race};
 use super::leader::{LONG_REST_FACTOR, Leader};
+use super::operations::by_revision;
+use super::upkeep::lease_steps;
 use crate::auth::auth_of;
 use crate::held_keys_of;
-use crate::move_state::{Phase, Step};
+use crate::move_state::{Phase, Step, UNKNOWN_TTL};
 
 const TOPIC: &str = "copy";
+/// The units of time between two watches of a stale copy. For each, etcd reads all later revisions.
+const WATCH_UNITS: u32 = 60;
+
+/// What a new copy records of its source.
+struct Origin {
+    /// The id of the move.
+    id: u32,
+    is_standby: bool,
+    status: SourceStatus,
+    /// The revision in the witness that was left for this copy.
+    witness: Option<Revision>,
+}
 
 /// Runs until it is dropped.
 pub(super) async fn run(host: &impl Host) {
     let (unit, leader) = (host.config().unit, || Leader { host, stage: host.progress().state.stage });
     let copy = async {
+        let mut watched_at = None;
         loop {
             let (mut leader, began) = (leader(), host.now());
             // The time of the first attempt includes the wait for the other members.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
-            let result = leader.copy().await;
+            let result = leader.copy(&mut watched_at).await;
             // In other phases, a lasting failure makes the copy stale.
             let is_lasting =
                 result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
@@ -57,22 +75,36 @@ pub(super) async fn run(host: &impl Host) {
     let ((), (), ()) = join3(copy, status, users).await;
 }
 
-/// Puts the source's revisions after `last` into a spool, for as long as that is possible. The feed
+/// Puts the source's revisions from `first` on into a spool, for as long as that is possible. The feed
 /// has to fetch the rest.
-async fn record<T>(host: &impl Host, mut last: Revision, spool: &impl Spool) -> T {
-    while record_watch(host, &mut last, spool).await.is_err_and(|error| error.is_transient()) {
+async fn record<T>(host: &impl Host, first: Revision, spool: &impl Spool) -> T {
+    let mut last = Vec::new();
+    while record_watch(host, first, &mut last, spool).await.is_err_and(|error| error.is_transient()) {
         host.sleep(host.config().unit / 10).await;
     }
     std::future::pending().await
 }
 
-async fn record_watch(host: &impl Host, last: &mut Revision, spool: &impl Spool) -> Result<(), MoveError> {
-    let mut watch = host.source().watch(*last).await?;
+/// `last` has the changes of the spool's newest revision. A new watch must begin with these, or the
+/// source may have been restored in between.
+async fn record_watch(
+    host: &impl Host,
+    first: Revision,
+    last: &mut Vec<KeyChange>,
+    spool: &impl Spool,
+) -> Result<(), MoveError> {
+    let mut watch = host.source().watch(last.first().map_or(first, |it| it.kv.mod_revision)).await?;
+    let mut is_unchecked = !last.is_empty();
     while !host.is_disk_full() {
         let mut changes = watch.next().await?;
         fill_batch(&mut changes, &mut watch)?;
-        changes.retain(|change| change.kv.mod_revision > *last);
-        if let Some(newest) = changes.last().map(|change| change.kv.mod_revision) {
+        if std::mem::take(&mut is_unchecked) {
+            if by_revision(&changes).first() != Some(&&last[..]) {
+                break;
+            }
+            changes.drain(..last.len());
+        }
+        if let Some(newest) = by_revision(&changes).last().map(|newest| newest.to_vec()) {
             spool.push(changes).await?;
             *last = newest;
         }
@@ -81,10 +113,28 @@ async fn record_watch(host: &impl Host, last: &mut Revision, spool: &impl Spool)
 }
 
 impl<H: Host> Leader<'_, H> {
-    async fn copy(&mut self) -> Result<(), MoveError> {
+    /// `watched_at` is the last time at which a stale copy was compared with the source's history.
+    async fn copy(&mut self, watched_at: &mut Option<Mono>) -> Result<(), MoveError> {
+        if !self.progress()?.state.has_fallen_behind() {
+            self.copy_snapshot_and_spool(watched_at).await?;
+        }
+        let unit = self.host.config().unit;
+        let feed = self.repeat("feed", unit / 10, || self.feed());
+        let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
+        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
+        Ok(())
+    }
+
+    async fn copy_snapshot_and_spool(&mut self, watched_at: &mut Option<Mono>) -> Result<(), MoveError> {
         let own = self.progress()?;
         self.check_not_parted()?;
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
+            // No feed would notice a restore, and the compaction would then cost the last copy.
+            self.source_revision().await?;
+            if watched_at.is_none_or(|at| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS) {
+                self.check_same_history().await?;
+                *watched_at = Some(self.host.now());
+            }
             let text = format!(
                 "a new copy begins when {} is compacted beyond revision {}",
                 self.name(),
@@ -102,23 +152,32 @@ impl<H: Host> Leader<'_, H> {
         let text = "the leader is downloading a snapshot".to_owned();
         self.commit(&[Step::Note { topic: TOPIC.to_owned(), text }]).await?;
         let spool = self.host.spool()?;
-        let recording = record(self.host, self.source_revision().await?, &spool);
+        let revision = self.source_revision().await?;
+        let recording = record(self.host, revision, &spool);
         let copied = async {
-            self.copy_snapshot(status).await?;
+            let origin = self.origin(status, revision).await?;
+            self.copy_snapshot(origin).await?;
             self.note(TOPIC, "the snapshot is copied, and the later revisions follow".to_owned()).await;
             self.drain(&spool).await
         };
-        race(copied, recording).await?;
-        drop(spool);
-        let unit = self.host.config().unit;
-        let feed = self.repeat("feed", unit / 10, || self.feed());
-        let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
-        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
-        Ok(())
+        race(copied, recording).await
+    }
+
+    /// A new standby leaves its witness before the snapshot, which is then of the same history.
+    async fn origin(&self, status: SourceStatus, revision: Revision) -> Result<Origin, MoveError> {
+        let state = self.progress()?.state;
+        let id = if state.phase == Phase::Idle { self.host.entropy() as u32 } else { state.id };
+        let is_standby =
+            if state.phase == Phase::Idle { self.host.config().is_standby } else { state.is_standby };
+        let witness = match is_standby && !state.has_last_copy() {
+            true => self.leave_first_witness(id, revision).await?,
+            false => None,
+        };
+        Ok(Origin { id, is_standby, status, witness })
     }
 
     /// Downloads a snapshot, and only then replaces what this cluster has.
-    async fn copy_snapshot(&mut self, status: SourceStatus) -> Result<(), MoveError> {
+    async fn copy_snapshot(&mut self, origin: Origin) -> Result<(), MoveError> {
         let mut snapshot = self.source().snapshot().await?;
         // The source may have been replaced meanwhile.
         self.check_copy_is_spare().await?;
@@ -127,11 +186,22 @@ impl<H: Host> Leader<'_, H> {
             self.check_not_bumped(compacted)?;
         }
         if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
-            let (id, users) = (self.host.entropy() as u32, std::mem::take(&mut snapshot.users));
-            let (cluster_id, term) = (status.cluster_id, status.term);
-            let is_standby = self.host.config().is_standby;
+            let Origin { id, is_standby, status: SourceStatus { cluster_id, term, .. }, witness } = origin;
+            if own.state.is_standby && own.state.phase == Phase::Copying && own.state.is_whole() {
+                // Only a stale copy stands still, so that it can be saved.
+                self.commit(&[Step::Overtaken { compacted }]).await?;
+                self.stage += 1;
+            }
+            self.save_copy().await?;
+            let users = std::mem::take(&mut snapshot.users);
             self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
             self.stage += 1;
+            if witness.is_some() {
+                self.note_witness(witness).await;
+            }
+            // Those of etcd are asked for one by one, in case that an id is used again meanwhile.
+            snapshot.leases.retain(|_, _| is_standby);
+            self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
         }
         self.import(snapshot).await
     }
@@ -142,9 +212,13 @@ impl<H: Host> Leader<'_, H> {
         loop {
             let began = self.host.now();
             let changes = spool.pop().await?;
-            let next = self.progress()?.revision + 1;
-            if changes.first().is_none_or(|change| change.kv.mod_revision > next) {
+            let own = self.progress()?.revision;
+            if changes.first().is_none_or(|change| change.kv.mod_revision > own + 1) {
                 return Ok(());
+            }
+            // The snapshot may be of another history than the spool.
+            if changes[0].kv.mod_revision <= own {
+                self.check_overlap(own, &changes)?;
             }
             self.mirror(&changes).await?;
             if spool.is_drained() && self.host.now().since(began) <= self.host.config().unit {
@@ -176,12 +250,22 @@ impl<H: Host> Leader<'_, H> {
     async fn import(&self, mut snapshot: Snapshot<<H::Source as Source>::History>) -> Result<(), MoveError> {
         let (mut next_page, mut bytes) = (self.progress()?.state.next_page, 0);
         let mut noted_at = self.host.now();
+        let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
+        // A copy that goes on from an earlier snapshot must find its last revision in this one.
+        let mut unchecked = Some(self.progress()?.revision).filter(|_| next_page.is_none());
+        let mut overlap = Vec::new();
         loop {
             let changes = snapshot.history.next().await?;
+            let is_overlap = |it: &&KeyChange| Some(it.kv.mod_revision) == unchecked && !it.kv.key.is_empty();
+            overlap.extend(changes.iter().filter(is_overlap).cloned());
+            let has_passed = |own: &mut Revision| changes.last().is_none_or(|it| it.kv.mod_revision > *own);
+            if let Some(own) = unchecked.take_if(has_passed) {
+                self.check_overlap(own, &overlap)?;
+            }
             let (base, later) =
                 changes.split_at(changes.partition_point(|it| it.kv.mod_revision <= snapshot.compacted));
             if let Some(page) = next_page.filter(|_| !base.is_empty()) {
-                self.commit(&[Step::Base { page, changes: base.to_vec() }]).await?;
+                self.add_base(page, base.to_vec(), &mut leases).await?;
                 next_page = Some(page + 1);
             }
             if let Some(page) = next_page.take_if(|_| base.is_empty() || !later.is_empty()) {
@@ -198,6 +282,20 @@ impl<H: Host> Leader<'_, H> {
                 noted_at = self.host.now();
             }
         }
+    }
+
+    /// Adds a page to the base, with the leases that it names and that are not `known`. The copy may
+    /// be forced to lead before it has asked for these, and their keys would then never expire.
+    pub async fn add_base(
+        &self,
+        page: u32,
+        changes: Vec<KeyChange>,
+        known: &mut BTreeSet<LeaseId>,
+    ) -> Result<(), MoveError> {
+        let named = changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0 && known.insert(*id));
+        let mut steps = lease_steps(&BTreeMap::new(), &named.map(|id| (id, UNKNOWN_TTL)).collect());
+        steps.push(Step::Base { page, changes });
+        self.commit(&steps).await
     }
 
     /// Clients wait for the copy from `Following` on, so it must not be far behind then.

@@ -49,7 +49,9 @@ impl<H: Host> Leader<'_, H> {
             match self.follow_watch(patience).await {
                 Ok(Stalled(reason)) => self.note("feed", reason.to_string()).await,
                 Err(MoveError::Store(StoreError::Compacted { compacted, .. })) => {
-                    return self.give_up_overtaken(compacted).await;
+                    if !self.is_standby() || !self.follow_kept_history().await? {
+                        return self.give_up_overtaken(compacted).await;
+                    }
                 }
                 Err(error) => return Err(error),
             }
@@ -118,6 +120,7 @@ impl<H: Host> Leader<'_, H> {
         patience: u32,
     ) -> Result<Stalled, MoveError> {
         let mut watch = self.source().watch(first).await?;
+        self.check_witness().await?;
         // A watch that is refused at once must not take back the note of that.
         let first_changes =
             race(watch.next().map(Some), self.host.sleep(self.host.config().unit / 10).map(|()| None));

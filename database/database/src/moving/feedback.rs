@@ -16,9 +16,10 @@ use synod_storage::mvcc::{
     ResponseOp, Revision, StoreError, TxnRequest, View,
 };
 
+use super::feed::bytes_of;
 use super::host::{Host, MoveError, Source as _, propose, race, recent_progress};
 use super::leader::Leader;
-use super::operations::{by_revision, is_large, mirror_step};
+use super::operations::{by_revision, is_large, mirror_step, operation_of, requests_for};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
 use super::window::Window;
 use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
@@ -27,6 +28,10 @@ use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
 const WINDOW_MAX: usize = 128;
 /// The same for a primary, which proposes them all at once.
 const PRIMARY_WINDOW: usize = 2_048;
+/// A revision with more bytes may be close to etcd's limit, which is 1.5 MiB by default.
+const LARGE_BYTES_MIN: usize = 1 << 20;
+/// The words with which etcd and its gRPC refuse such a request.
+const TOO_LARGE: [&str; 2] = ["request is too large", "message larger than max"];
 
 /// What is known of the source. Any failure ends it, because a request may still be on its way.
 pub(super) struct Feedback<'l, H> {
@@ -38,6 +43,8 @@ pub(super) struct Feedback<'l, H> {
     /// The leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
     leases_set_at: Mono,
+    /// How long etcd has needed to renew all leases.
+    pub renewal_time: Duration,
     window: usize,
     /// The epoch of the fence under which a primary is fed; `None` for etcd.
     fenced_in: Option<u32>,
@@ -120,7 +127,18 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
         let last = history(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
         let (leases_set_at, window) = (host.now(), if state.is_standby { PRIMARY_WINDOW } else { 1 });
-        Ok(Feedback { leader, revision, last, compacted: 0, leases, leases_set_at, window, fenced_in })
+        let renewal_time = Duration::ZERO;
+        Ok(Feedback {
+            leader,
+            revision,
+            last,
+            compacted: 0,
+            leases,
+            leases_set_at,
+            renewal_time,
+            window,
+            fenced_in,
+        })
     }
 
     /// Feeds the source until `work` has ended, and leaves no request on its way.
@@ -215,7 +233,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             return Ok(());
         }
         // The next one has to come first in a window of its own.
-        let later = revisions[1..].iter().take_while(|changes| !is_large_deletion(changes));
+        let later = revisions[1..].iter().take_while(|changes| !may_be_too_large(changes));
         let changes = &changes[..revisions[0].len() + later.map(|changes| changes.len()).sum::<usize>()];
         let mut leases = BTreeMap::new();
         for id in changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0) {
@@ -225,10 +243,38 @@ impl<'l, H: Host> Feedback<'l, H> {
         self.grant(leases).await?;
         let window = Window::new(view, self.last.as_ref(), changes);
         self.check_stage().await?;
-        let last = window.confirmed(self.leader.source().execute_in_order(&window.operations).await)?.clone();
+        let results = self.leader.source().execute_in_order(&window.operations).await;
+        if let Some(Err(MoveError::Rejected(_, text))) = results.first()
+            && TOO_LARGE.iter().any(|words| text.contains(words))
+        {
+            return self.send_unguarded(view, revisions[0]).await;
+        }
+        let last = window.confirmed(results)?.clone();
         let confirmed = changes.partition_point(|it| it.kv.mod_revision <= last.kv.mod_revision);
         self.window = ((confirmed + 1) * 2).min(WINDOW_MAX);
         (self.revision, self.last) = (last.kv.mod_revision, Some(last));
+        Ok(())
+    }
+
+    /// Sends a revision that fits etcd's limit only without its comparisons. The answer shows whether
+    /// etcd has changed by itself.
+    async fn send_unguarded(
+        &mut self,
+        view: &View<H::Reader>,
+        changes: &[KeyChange],
+    ) -> Result<(), MoveError> {
+        let source = self.leader.source();
+        let mut found = source.revision().await?;
+        if found == self.revision {
+            self.check_stage().await?;
+            let operation = operation_of(requests_for(changes, is_large(changes).then_some(view)));
+            found = source.execute(&operation).await?.revision - 1;
+        }
+        if found != self.revision {
+            return Err(MoveError::Diverged(format!("etcd has made revision {found} by itself")));
+        }
+        self.revision += 1;
+        self.last = changes.last().cloned();
         Ok(())
     }
 
@@ -302,6 +348,10 @@ impl<'l, H: Host> Feedback<'l, H> {
         recent_progress(self.leader.host).await?;
         self.leader.progress().map(drop)
     }
+}
+
+fn may_be_too_large(revision: &[KeyChange]) -> bool {
+    is_large_deletion(revision) || bytes_of(revision) > LARGE_BYTES_MIN
 }
 
 fn is_large_deletion(revision: &[KeyChange]) -> bool {

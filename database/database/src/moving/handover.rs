@@ -18,6 +18,8 @@ use crate::move_state::{Order, Phase, Step};
 
 /// The units of time for which clients may have to wait.
 const PAUSE_UNITS: u32 = 2;
+/// A return has up to so many more, if etcd needs them to renew its leases.
+const RENEWAL_UNITS_MAX: u32 = 3;
 /// The units of time after the first failed attempt in which further ones are made.
 const RETRY_UNITS: u32 = 15;
 /// The units of time in which one cluster has to come close to the other.
@@ -203,7 +205,7 @@ impl<H: Host> Leader<'_, H> {
         let obstacle = match self.source().revision().await {
             Ok(_) if can_switch => format!("{name} answers, so switch without --force"),
             Ok(_) => format!("{name} answers, and would go on taking changes. Stop it first"),
-            Err(MoveError::LoginRefused(text)) => format!(
+            Err(MoveError::LoginRefused(text)) if !self.has(MoveFlaw::ForcesDespiteLogin) => format!(
                 "{name} runs, and may still take changes: {text}\nMend the login and switch without --force, or \
                  stop {name} first. If only a proxy answers, restart this cluster with a --follow at which nothing \
                  listens"
@@ -278,7 +280,9 @@ impl<H: Host> Leader<'_, H> {
     /// Feeds the source, and hands over to it when that is ordered.
     async fn go_back(&self) -> Result<(), MoveError> {
         let feedback = self.while_at_rest(self.prepare_return()).await?;
-        within(self.host, self.limit("the return", PAUSE_UNITS), self.hand_over(feedback)).await
+        let unit = self.host.config().unit;
+        let limit = unit * PAUSE_UNITS + (feedback.renewal_time * 2).min(unit * RENEWAL_UNITS_MAX);
+        within(self.host, ("the return", limit), self.hand_over(feedback)).await
     }
 
     /// Feeds the source until there is an order, and the source is equal and close.
@@ -287,6 +291,13 @@ impl<H: Host> Leader<'_, H> {
         loop {
             feedback.during(self.next_order()).await?;
             self.prove_feedback(&mut feedback).await?;
+            if self.is_standby() {
+                self.adopt_primary(feedback.revision).await?;
+            } else {
+                let began = host.now();
+                feedback.during(self.renew_all()).await??;
+                feedback.renewal_time = host.now().since(began);
+            }
             // The rounds get shorter as long as the source is the faster one.
             let (mut before, since) = (Duration::MAX, host.now());
             while let state = self.progress()?.state

@@ -69,6 +69,16 @@ pub enum MoveFlaw {
     LeasesBeforeFence,
     /// A return does not renew the source's leases.
     ReturnWithoutRenewals,
+    /// A standby copies anew from any primary that has compacted beyond it.
+    IgnoresWitness,
+    /// A standby begins a new copy without saving the old one.
+    ErasesFirst,
+    /// The status does not show that the source has another history.
+    HidesParting,
+    /// A stale copy refuses the forced switch that its status advises.
+    StaleNeverLeads,
+    /// A forced switch takes a refused login for a lost source.
+    ForcesDespiteLogin,
 }
 
 /// Why a step has failed.
@@ -135,6 +145,8 @@ pub trait Host {
     type Source: Source;
     /// Its queues on disk.
     type Spool: Spool;
+    /// Its place for a copy beside the store.
+    type SavedCopy: SavedCopy<Self::Reader>;
 
     /// The settings.
     fn config(&self) -> MoveConfig;
@@ -170,6 +182,23 @@ pub trait Host {
     fn check_room(&self) -> Result<(), MoveError>;
     /// An empty queue.
     fn spool(&self) -> Result<Self::Spool, MoveError>;
+    /// The copy that this member has saved, if any.
+    fn saved_copy(&self) -> &Self::SavedCopy;
+}
+
+/// A whole state that one member keeps beside its store, also across a restart.
+pub trait SavedCopy<R> {
+    /// Its changes.
+    type History: Changes;
+
+    /// Its revision; `None` if there is none.
+    fn revision(&self) -> Option<Revision>;
+    /// Replaces it by a view, durably, unless it has that revision already.
+    async fn save(&self, view: Arc<View<R>>) -> Result<(), MoveError>;
+    /// Opens it.
+    async fn read(&self) -> Result<Snapshot<Self::History>, MoveError>;
+    /// Removes it, because the store is whole at a later revision.
+    fn discard(&self, whole_at: Revision) -> Result<(), MoveError>;
 }
 
 /// A queue of whole revisions that need not fit into memory. It is gone when it is dropped.
@@ -250,6 +279,8 @@ pub struct Snapshot<H> {
     pub bytes: u64,
     /// Its users.
     pub users: Users,
+    /// Its leases, with their seconds to live.
+    pub leases: BTreeMap<LeaseId, i64>,
     /// All changes that it has. One of [`MoveState::marks`] has an empty key.
     pub history: H,
 }
@@ -306,12 +337,21 @@ pub struct Primary {
     pub(super) leases: BTreeMap<LeaseId, i64>,
     /// The fence of the standby that has asked.
     pub(super) fence: Option<Fence>,
-    /// The time in that standby's witness. Only a standby that has asked for it can read it.
-    pub(super) witnessed_at: Option<u64>,
+    pub(super) asked: Asked,
+}
+
+/// What a primary tells only a standby that has asked for it, since 0.1.4 cannot read it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Asked {
+    /// The revision in the standby's witness.
+    pub witness: Option<Revision>,
+    /// The first of the wanted changes; `None` if they are not kept.
+    pub history: Option<Vec<KeyChange>>,
 }
 
 record!(Exchange { id, epoch, steps, wants_leases, wants_hash });
-record!(Primary { revision, compacted, hash, leases, fence, witnessed_at as trailing });
+record!(Primary { revision, compacted, hash, leases, fence, asked as trailing });
+record!(Asked { witness, history });
 
 /// The result of an operation at the source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -28,8 +28,9 @@
 //!
 //! # The last copy
 //! A source that was restored or has lost its disks must not cost the copy (`parting.rs`). A standby
-//! copies again only if its primary proves that it has the same history (`witness.rs`). etcd can
-//! prove nothing, so it is believed unless it has shown another history.
+//! follows only a primary that proves that it has the same history (`witness.rs`). etcd can prove
+//! nothing, so it is believed unless it has shown another history. A standby rarely needs a new copy
+//! (`kept_history.rs`), and can lead with the old one until that is whole (`saved_copy.rs`).
 //!
 //! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during
@@ -42,11 +43,14 @@ mod feedback;
 pub mod front;
 mod handover;
 mod host;
+mod kept_history;
 mod leader;
 mod operations;
 pub mod orders;
+mod pace;
 mod parting;
 mod primary;
+mod saved_copy;
 mod standby;
 #[cfg(test)]
 mod tests;
@@ -58,16 +62,18 @@ use futures_util::future::{join, join3, join5};
 
 use self::host::race;
 pub use self::host::{
-    Changes, Exchange, Executed, Host, MoveConfig, MoveError, MoveFlaw, Primary, Progress, Snapshot, Source,
-    SourceHash, SourceStatus, Spool,
+    Changes, Exchange, Executed, Host, MoveConfig, MoveError, MoveFlaw, Primary, Progress, SavedCopy,
+    Snapshot, Source, SourceHash, SourceStatus, Spool,
 };
+pub use self::kept_history::{Hold, Room};
 use self::leader::Leader;
 pub use self::primary::{FENCED, history_hash};
-pub use self::upkeep::is_fence;
+pub use self::saved_copy::tend_saved_copy;
+pub use self::upkeep::{FENCE_BY_HAND, is_fence};
 use crate::move_state::Phase;
 
-/// Does the leader's work until the move is finished, and the source is fenced. Drop it when the
-/// member no longer leads.
+/// Does the leader's work until a move from etcd is finished; that of a standby never ends. Drop it
+/// when the member no longer leads.
 pub async fn lead(host: &impl Host) {
     loop {
         while host.read_index().await.is_err() {
@@ -87,7 +93,8 @@ pub async fn lead(host: &impl Host) {
                     let users = leader
                         .repeat("users", unit, || leader.sparingly("users", leader.follow_users(false)));
                     let orders = leader.repeat("order", unit / 10, || leader.switch_on_order());
-                    join(feed, join5(status, leases, users, compare, orders)).await;
+                    let pace = leader.repeat("pace", unit, || leader.keep_pace());
+                    join3(feed, pace, join5(status, leases, users, compare, orders)).await;
                 }
                 Phase::Leading => {
                     let feed = leader.repeat("way back", unit / 10, || leader.feed_back_until_order());
@@ -103,7 +110,8 @@ pub async fn lead(host: &impl Host) {
             }
         };
         if state.phase == Phase::Finished {
-            return leader.fence_lost_primary().await;
+            join(leader.fence_lost_primary(), leader.show_life()).await;
+            return;
         }
         // A copy goes through several stages with one snapshot.
         let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();

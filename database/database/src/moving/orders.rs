@@ -5,14 +5,19 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 
 use super::front::{READ_ONLY, limit};
-use super::host::{Exchange, Host, MoveError, Source as _, propose, race, within};
+use super::host::{
+    Exchange, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, propose, race, within,
+};
 use super::leader::Leader;
-use super::primary::{AWAITS_SIGN_OF_LIFE, FENCED};
+use super::primary::{AWAITS_SIGN_OF_LIFE, BY_HAND_EPOCH, FENCED};
+use crate::held_keys_of;
 use crate::move_state::{Fence, MoveState, Order, Phase, Step};
 
 /// Stands for the phase in the order of a switch that is only rehearsed. A member of 0.1.4 refuses
 /// it, where it would ignore a new field, and switch.
 pub const REHEARSAL: &str = "rehearsal";
+/// Stands for the phase in the order of [`fence`].
+pub const FENCE: &str = "fenced";
 /// The units of time for which a standby must be silent before its primary overrules it.
 const SILENCE_UNITS: u32 = 5;
 
@@ -84,6 +89,10 @@ pub async fn rehearse_switch(host: &impl Host, order: Order) -> Result<(), MoveE
     let checked = async {
         match course(&state, order)? {
             Course::Done => Ok(()),
+            Course::ForceStale if !state.is_whole() => {
+                leader.check_loss().await?;
+                leader.check_saved_copy().map(drop)
+            }
             _ if order.is_forced => leader.check_loss().await,
             _ => leader.check_switch(order).await,
         }
@@ -91,6 +100,28 @@ pub async fn rehearse_switch(host: &impl Host, order: Order) -> Result<(), MoveE
     let has_gone_on = host.until(|it| it.state.epoch != state.epoch).map(|_| Err(MoveError::Outdated));
     // A rehearsal is not repeated and changes nothing, so each of its errors is a plain refusal.
     race(has_gone_on, checked).await.map_err(|error| MoveError::Obstacle(error.to_string()))
+}
+
+/// Fences this cluster by hand, because another one has taken its place. A forced return lifts that.
+pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
+    let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
+    let state = state_at_rest(host).await?;
+    if state.is_fenced() {
+        return Ok(());
+    } else if state.phase.is_under_way() {
+        return obstacle(
+            "this cluster follows another one, or feeds it; give the --endpoints of the old primary",
+        );
+    } else if held_keys_of(&*host.view()?)?.is_some() {
+        return obstacle("a cluster with shards cannot be fenced; stop its members instead");
+    }
+    let steps = [Step::Fence(true)];
+    let changes = changes_of(Some(host.entropy() as u32), BY_HAND_EPOCH, &steps);
+    match check_replies(&steps, host.propose(changes).await) {
+        // A standby has been quicker.
+        Err(MoveError::Outdated) if host.progress().state.is_fenced() => Ok(()),
+        result => result,
+    }
 }
 
 async fn order_leader(host: &impl Host, state: &MoveState, order: Order) -> Result<(), MoveError> {
@@ -126,7 +157,14 @@ async fn await_lift(host: &impl Host, state: &MoveState) -> Result<(), MoveError
 
 /// Lets a copy lead that does not follow its source, if that is silent.
 async fn force_stale(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
-    Leader { host, stage: state.stage }.check_loss().await?;
+    let leader = Leader { host, stage: state.stage };
+    if leader.has(MoveFlaw::StaleNeverLeads) {
+        return Err(MoveError::Obstacle("the copy is stale".to_owned()));
+    }
+    leader.check_loss().await?;
+    if !state.is_whole() {
+        return leader.revert().await;
+    }
     propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await
 }
 
@@ -139,8 +177,8 @@ async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> 
     let is_heard = host.until(|it| it.state.refusal != AWAITS_SIGN_OF_LIFE).map(|_| true);
     if race(is_heard, host.sleep(host.config().unit * SILENCE_UNITS).map(|()| false)).await {
         return Err(MoveError::Obstacle(
-            "the standby still runs, and may take changes. Run `synod move back` with its --endpoints, or stop \
-             all its members first"
+            "the standby still runs, and may take changes. Stop all its members first. Unless its move is \
+             finished, you can also run `synod move back` with its --endpoints"
                 .to_owned(),
         ));
     }

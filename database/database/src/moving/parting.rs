@@ -8,11 +8,12 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::FutureExt as _;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, KeyValue, Revision, View};
+use synod_storage::mvcc::{KeyChange, KeyRange, KeyValue, RangeRequest, Revision, View};
 
 use super::feedback::history;
-use super::host::{Host, MoveError, changes_of, check_replies};
+use super::host::{Changes as _, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, race};
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
 
@@ -42,7 +43,8 @@ impl<H: Host> Leader<'_, H> {
     /// source has lost data, and has used the number again. A source that has parted must show that
     /// it is the same one.
     pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
-        let theirs = &changes[..changes.partition_point(|it| it.kv.mod_revision <= revision)];
+        let theirs = &changes[changes.partition_point(|it| it.kv.mod_revision < revision)..];
+        let theirs = &theirs[..theirs.partition_point(|it| it.kv.mod_revision == revision)];
         match compare_revision(&*self.host.view()?, revision, theirs)? {
             Overlap::Same => Ok(()),
             Overlap::Unknown => self.check_not_parted(),
@@ -61,14 +63,19 @@ impl<H: Host> Leader<'_, H> {
 
     /// The error for a source that has done something that its former history rules out.
     pub fn parted(&self, evidence: &str) -> MoveError {
-        let advice = self.advice_for_last_copy(self.host.progress().revision);
+        let advice = self.advice_for_last_copy();
         MoveError::Parted(format!(
             "{} {evidence}, so it was restored or has lost data. {advice}",
             self.name()
         ))
     }
 
-    pub fn advice_for_last_copy(&self, revision: Revision) -> String {
+    pub fn advice_for_last_copy(&self) -> String {
+        let own = self.host.progress();
+        if !own.state.has_last_copy() {
+            return "This cluster has no whole copy yet. Start it with empty directories".to_owned();
+        }
+        let revision = own.state.saved_revision().unwrap_or(own.revision);
         let name = self.name();
         format!(
             "This cluster keeps its copy of revision {revision}, which may be the last one. To go on from it, \
@@ -77,8 +84,24 @@ impl<H: Host> Leader<'_, H> {
         )
     }
 
+    /// Fails if a new watch shows another history. One that sends nothing for a unit of time does not.
+    pub async fn check_same_history(&self) -> Result<(), MoveError> {
+        let revision = self.source_revision().await.and_then(|_| self.progress())?.revision;
+        let mut watch = self.source().watch(revision).await?;
+        self.check_witness().await?;
+        match race(watch.next().map(Result::ok), self.host.sleep(self.host.config().unit).map(|()| None))
+            .await
+        {
+            Some(changes) => self.check_overlap(revision, &changes),
+            None => Ok(()),
+        }
+    }
+
     /// Records that the source has parted. The first reason stays.
     pub async fn record_parting(&self, reason: String) -> Result<(), MoveError> {
+        if self.has(MoveFlaw::HidesParting) {
+            return Err(MoveError::Outdated);
+        }
         let state = self.progress()?.state;
         let is_stale_now = !state.is_standby && state.phase != Phase::Stale;
         if !state.phase.source_leads() || state.parting().is_some() && !is_stale_now {
@@ -106,8 +129,15 @@ fn compare_revision<S: Reader>(
     }
     let mut own = history(view, revision, 1)?;
     own.retain(|change| change.kv.mod_revision == revision);
-    // The store may still be writing the events of a large deletion.
+    // The store may still be writing the events of a large deletion, or its snapshot has lacked them.
     if own.is_empty() {
+        for kv in lasting_puts(theirs) {
+            let range = KeyRange::key(kv.key.clone());
+            let found = view.range(&RangeRequest { range, revision, ..RangeRequest::default() })?;
+            if found.kvs.first() != Some(kv) {
+                return Ok(Overlap::Other);
+            }
+        }
         return Ok(Overlap::Unknown);
     }
     let mut rest = own.iter();

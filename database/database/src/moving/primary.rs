@@ -11,8 +11,8 @@ use synod_machine::Fingerprint;
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, StoreError, View};
 
-use super::host::{Exchange, MoveError, Primary, UNKNOWN_STEP, changes_of, check_replies};
-use super::witness;
+use super::host::{Asked, Exchange, MoveError, Primary, UNKNOWN_STEP, changes_of, check_replies};
+use super::{kept_history, witness};
 use crate::change::Change;
 use crate::codec::Codec;
 use crate::held_keys_of;
@@ -25,6 +25,10 @@ pub const FENCED: &str = "this cluster is fenced, because its counterpart leads;
 /// A fenced primary that is told to lead by force has this as its refusal for a while. The next
 /// request of its standby removes it, at whichever member it arrives.
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
+/// The epoch of a fence that an operator has raised. A standby's first one is later.
+pub(super) const BY_HAND_EPOCH: u32 = 0;
+/// No question about the witness has more bytes.
+const QUESTION_BYTES_MAX: usize = 32;
 
 impl Exchange {
     /// A request that only asks for the revision.
@@ -35,6 +39,18 @@ impl Exchange {
     /// Whether it may change the primary.
     pub fn has_steps(&self) -> bool {
         !self.steps.is_empty()
+    }
+
+    /// Whether the answer has a page of history, which takes a while to read and to send.
+    pub fn wants_history(&self) -> bool {
+        matches!(self.question(), Some(Step::AskHistory(_)))
+    }
+
+    /// The step whose answer has the witness. It comes alone.
+    fn question(&self) -> Option<Step> {
+        let [step] = &self.steps[..] else { return None };
+        let step = Some(step.clone()).filter(|it| it.len() <= QUESTION_BYTES_MAX).and_then(Step::from_bytes);
+        step.filter(|it| matches!(it, Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_)))
     }
 
     /// Proposes the steps at the primary, whose `view` is from a linearizable read.
@@ -52,19 +68,29 @@ impl Exchange {
             return obstacle("the primary has shards, so no standby can follow it; use `synod backup`");
         } else if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
-        } else if state.fenced_by().is_some_and(|other| other != self.id) {
-            return obstacle("another standby has taken over from the primary; follow that one");
+        } else if let Some(other) = state.fenced_by().filter(|other| *other != self.id) {
+            return obstacle(match state.fences[&other].epoch {
+                BY_HAND_EPOCH => "the primary was fenced by hand; `synod move back --force` there lifts that",
+                _ => "another standby has taken over from the primary; follow that one",
+            });
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
             return obstacle(UNKNOWN_STEP);
         };
-        let witnessed_at = witness::find(view, self.id)?;
+        let witness = witness::find(view, self.id)?;
         // Steps that change nothing stay out of the log, so that it keeps its format level.
         steps.retain(|step| match step {
             Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
             Step::Fence(false) => state.is_fenced(),
-            Step::Witness(at) => at.is_some_and(|at| witness::is_due(witnessed_at, at)),
+            &Step::Witness { revision, least, holds_history } => {
+                let is_kin = witness.map(|it| it.revision) >= least && revision <= view.revision();
+                let is_news = |it: witness::Witness| {
+                    it.revision < revision || it.revision == revision && holds_history && !it.holds_history
+                };
+                is_kin && witness.is_none_or(is_news)
+            }
+            Step::AskWitness | Step::AskHistory(_) => false,
             _ => true,
         });
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
@@ -76,19 +102,26 @@ impl Exchange {
         }
         let replies = propose(changes).await;
         // A witness has to wait while a member is older. The standby offers it again.
-        if matches!(steps[..], [Step::Witness(_)]) { Ok(()) } else { check_replies(&steps, replies) }
+        if matches!(steps[..], [Step::Witness { .. }]) { Ok(()) } else { check_replies(&steps, replies) }
     }
 
     /// The answer, from a view that shows what [`Exchange::receive`] has done.
     pub fn answer<S: Reader>(&self, view: &View<S>) -> Result<Primary, StoreError> {
-        let asks_for_witness = self.steps == [Step::Witness(None).to_bytes()];
+        let mut asked = Asked::default();
+        if let Some(question) = self.question() {
+            asked.witness = witness::find(view, self.id)?.map(|witness| witness.revision);
+            if let Step::AskHistory(from) = question {
+                // After damage the standby copies anew, if the primary can send a whole snapshot.
+                asked.history = kept_history::page(view, from).ok();
+            }
+        }
         Ok(Primary {
             revision: view.revision(),
             compacted: view.compacted(),
             hash: if self.wants_hash { history_hash(view, view.revision())? } else { 0 },
             leases: if self.wants_leases { view.leases()?.into_iter().collect() } else { BTreeMap::new() },
             fence: MoveState::of(view)?.fences.get(&self.id).copied(),
-            witnessed_at: if asks_for_witness { witness::find(view, self.id)? } else { None },
+            asked,
         })
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::try_join;
+use futures_util::future::{try_join, try_join3};
 use synod_storage::mvcc::{LeaseId, Revision};
 
 use super::host::{Exchange, Host, MoveError, Primary, Source as _, changes_of};
@@ -28,7 +28,18 @@ impl<H: Host> Leader<'_, H> {
         steps: &[Step],
         wants_leases: bool,
     ) -> Result<Primary, MoveError> {
-        let (id, mut steps) = (self.progress()?.state.id, steps.iter().map(Step::to_bytes).peekable());
+        self.exchange_as(self.progress()?.state.id, epoch, steps, wants_leases).await
+    }
+
+    /// The same under the id that the move has, or is going to have.
+    pub async fn exchange_as(
+        &self,
+        id: u32,
+        epoch: u32,
+        steps: &[Step],
+        wants_leases: bool,
+    ) -> Result<Primary, MoveError> {
+        let mut steps = steps.iter().map(Step::to_bytes).peekable();
         loop {
             let (mut request, mut bytes) = (Exchange { id, epoch, ..Exchange::default() }, 0);
             while let Some(step) = steps.next_if(|step| bytes == 0 || bytes + step.len() <= REQUEST_BYTES_MAX)
@@ -64,22 +75,25 @@ impl<H: Host> Leader<'_, H> {
     pub async fn follow_primary(&self, epoch: u32) -> Result<(), MoveError> {
         let (own, began, at) = (self.own_leases()?, self.host.now(), self.host.unix_seconds());
         let revision = self.progress()?.revision;
-        let primary = self.exchange(epoch, &[], true).await?;
-        self.check_not_behind(primary.revision, revision)?;
-        self.reach(primary.revision).await?;
+        let reached = async {
+            let primary = self.exchange(epoch, &[], true).await?;
+            self.check_not_behind(primary.revision, revision)?;
+            self.reach(primary.revision).await?;
+            Ok((primary, self.host.now().since(began)))
+        };
+        let ((primary, lag), ()) = try_join(reached, self.renew_witness()).await?;
         self.set_leases(epoch, &own, &primary.leases).await?;
-        let lag = self.host.now().since(began);
         if primary.compacted > self.progress()?.compacted {
             self.compact(primary.compacted).await?;
         }
-        self.renew_witness(epoch, at).await?;
         self.commit(&[Step::Complete(at, lag)]).await
     }
 
     /// Fences the primary, and takes its last changes.
     pub async fn take_over_from_primary(&self, epoch: u32) -> Result<(), MoveError> {
         let leases = self.exchange(epoch, &[Step::Fence(true)], true).await?.leases;
-        if let ((), Some(true)) = try_join(self.catch_up(), self.have_users_changed()).await? {
+        let checks = try_join3(self.catch_up(), self.check_witness(), self.have_users_changed());
+        if let (.., Some(true)) = checks.await? {
             return Err(MoveError::Unavailable(
                 "the primary's users have changed during the switch".to_owned(),
             ));
@@ -121,6 +135,16 @@ impl<H: Host> Leader<'_, H> {
             "the primary is fenced now. It has {difference}. Save what you need with serializable reads, and \
              restore it from a snapshot of this cluster"
         )))
+    }
+
+    /// Calls the primary of a finished move for ever, so that it refuses to lead by force.
+    pub async fn show_life(&self) {
+        let state = self.host.progress().state;
+        while self.is_standby() {
+            // The primary may have been stopped long ago.
+            let _ = self.source().exchange(Exchange::of(state.id)).await;
+            self.host.sleep(self.host.config().unit).await;
+        }
     }
 
     /// Fences the primary of a finished move when it comes back, if it was lost at the switch.

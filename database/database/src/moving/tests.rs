@@ -2,6 +2,7 @@
 //! once in thousands of runs, and a seed loses them with any change of the timing.
 
 mod costs;
+mod primary;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,6 @@ use synod_storage::mvcc::{
 use super::*;
 use crate::auth::AuthVersion;
 use crate::change::{Change, Envelope};
-use crate::codec::Codec as _;
 use crate::move_state::{HISTORY_TOPIC, MoveChange, Order, Step};
 use crate::node::{Done, Job, Node, Reply};
 use crate::replica::{Replica, ReplicaConfig};
@@ -111,6 +111,7 @@ impl<S: Source> Host for Member<S> {
     type Reader = MemorySnapshot;
     type Source = S;
     type Spool = Queue;
+    type SavedCopy = NoDisk;
 
     fn config(&self) -> MoveConfig {
         MoveConfig {
@@ -165,6 +166,28 @@ impl<S: Source> Host for Member<S> {
     }
     fn spool(&self) -> Answer<Queue> {
         Ok(Queue::default())
+    }
+    fn saved_copy(&self) -> &NoDisk {
+        &NoDisk
+    }
+}
+
+struct NoDisk;
+
+impl SavedCopy<MemorySnapshot> for NoDisk {
+    type History = Etcd;
+
+    fn revision(&self) -> Option<Revision> {
+        None
+    }
+    async fn save(&self, _: Arc<View<MemorySnapshot>>) -> Answer<()> {
+        pending().await
+    }
+    async fn read(&self) -> Answer<Snapshot<Etcd>> {
+        pending().await
+    }
+    fn discard(&self, _: Revision) -> Answer<()> {
+        Ok(())
     }
 }
 
@@ -368,24 +391,6 @@ fn an_etcd_that_has_skipped_a_billion_revisions_was_restored() {
     let member = Member::following();
     assert_eq!(member.leader().check_not_bumped(1_000_000), Ok(()));
     assert!(matches!(member.leader().check_not_bumped(1_000_000_000), Err(MoveError::Parted(_))));
-}
-
-#[test]
-fn a_witness_is_renewed_once_a_minute_and_shown_only_when_asked_for() {
-    let primary = Member::new();
-    let exchange = |steps: &[Step]| {
-        let request =
-            Exchange { id: 7, steps: steps.iter().map(Step::to_bytes).collect(), ..Exchange::default() };
-        let view = primary.view().unwrap();
-        request.receive(&*view, |changes| primary.propose(changes)).now_or_never().unwrap().unwrap();
-        request.answer(&*primary.view().unwrap()).unwrap().witnessed_at
-    };
-    assert_eq!(exchange(&[Step::Witness(None)]), None);
-    for (offered, kept) in [(100, 100), (159, 100), (160, 160)] {
-        assert_eq!(exchange(&[Step::Witness(Some(offered))]), None);
-        assert_eq!(exchange(&[Step::Witness(None)]), Some(kept));
-    }
-    assert_eq!(primary.replica.borrow().point().index.0, 2);
 }
 
 /// The primary of an overtaken standby is lost before its snapshot has arrived.

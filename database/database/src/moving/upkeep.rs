@@ -12,6 +12,8 @@ use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
 /// A fence's member id has these 16 bits, 24 of the move's id, and 24 of the epoch.
 const FENCE_PREFIX: u64 = 0x5f0d;
+/// The member id of a fence that an operator has raised. No move lifts it, since no epoch is so high.
+pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 /// The most requests about single leases that wait at the source.
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
@@ -148,7 +150,10 @@ impl<H: Host> Leader<'_, H> {
         if self.have_users_changed().await?.unwrap_or(if_unknown) {
             // The users of another history must not guard the last copy of this one.
             match self.progress()?.state.phase {
-                Phase::Following if self.is_standby() => self.catch_up().await?,
+                Phase::Following if self.is_standby() => {
+                    self.catch_up().await?;
+                    self.check_witness().await?;
+                }
                 _ => self.check_copy_is_spare().await?,
             }
             let users = self.source().snapshot().await?.users;
@@ -202,6 +207,10 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Unavailable(text));
         }
         if !self.host.has_hash(view, hash).await? {
+            if state.phase.source_leads() {
+                // A copy that merely differs is given up, and that of a lost history must not be.
+                self.check_same_history().await?;
+            }
             return Err(MoveError::Diverged(format!(
                 "the hashes of {name} and this cluster differ at revision {revision}"
             )));

@@ -1,48 +1,80 @@
 //! The proof that a primary still has the history that its standby has copied.
 //!
 //! A cluster that was restored, or started on empty disks, keeps its id and uses revisions again.
-//! Once it has compacted beyond the copy, no event can show that. So a standby that is in step
-//! leaves a *witness* at its primary, as the writer of a backup leaves its record. A restore drops
-//! the witness, empty disks never had it, and an old copy of the disks has an old one. Without a
-//! recent one, the standby gives up nothing.
+//! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
+//! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
+//! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
+//! has an old one. From such a primary the standby takes nothing.
+//!
+//! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`).
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
-use synod_storage::mvcc::{Store, StoreError, View};
+use synod_storage::mvcc::{Revision, Store, StoreError, View};
 
-use super::host::{Host, MoveError, UNKNOWN_STEP};
+use super::host::{Host, MoveError, MoveFlaw, Primary, UNKNOWN_STEP, propose};
 use super::leader::Leader;
 use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
 
-const META_WITNESSES: &[u8] = b"witnesses";
+const META_WITNESSES: &[u8] = b"standbys";
 /// The most witnesses. Those of standbys that are gone are the first to make room.
 const WITNESSES_MAX: usize = 16;
-/// The seconds after which a witness is renewed. Each renewal is an entry in the primary's log.
-const RENEW_SECONDS: u64 = 60;
-/// A witness may be this much older than the last moment at which the standby was in step.
-const AGE_SECONDS_MAX: u64 = 2 * RENEW_SECONDS;
 
-struct Witness {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Witness {
     /// The id of the standby's move.
-    standby: u32,
-    /// The standby's time, in seconds since 1970. The primary compares it with nothing.
-    at: u64,
+    pub standby: u32,
+    /// A revision of this history that the standby has seen.
+    pub revision: Revision,
+    /// Whether the members keep the history from that revision on.
+    pub holds_history: bool,
 }
 
-record!(Witness { standby, at });
+record!(Witness { standby, revision, holds_history });
 
-fn decoded(stored: Option<Bytes>) -> Result<Vec<Witness>, StoreError> {
+fn witnesses_in(stored: Option<Bytes>) -> Result<Vec<Witness>, StoreError> {
     Ok(decode_stored(stored, "witnesses of standbys")?.unwrap_or_default())
 }
 
-/// Adds or renews the witness of a standby.
-pub(crate) fn leave<K: Kv>(store: &mut Store<K>, standby: u32, at: u64) -> Result<(), StoreError> {
-    let mut witnesses = decoded(store.meta(META_WITNESSES)?)?;
-    witnesses.retain(|witness| witness.standby != standby);
-    witnesses.insert(0, Witness { standby, at });
+/// The witnesses in a view, the newest first.
+pub(super) fn all<S: Reader>(view: &View<S>) -> Result<Vec<Witness>, StoreError> {
+    witnesses_in(view.meta(META_WITNESSES)?)
+}
+
+/// The witness of a standby.
+pub(super) fn find<S: Reader>(view: &View<S>, standby: u32) -> Result<Option<Witness>, StoreError> {
+    Ok(all(view)?.into_iter().find(|witness| witness.standby == standby))
+}
+
+/// Adds or renews a witness. One that comes late does not replace a newer one.
+pub(crate) fn leave<K: Kv>(store: &mut Store<K>, new: Witness) -> Result<(), StoreError> {
+    let mut witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
+    if witnesses.iter().any(|it| it.standby == new.standby && it.revision > new.revision) {
+        return Ok(());
+    }
+    witnesses.retain(|witness| witness.standby != new.standby);
+    witnesses.insert(0, new);
     witnesses.truncate(WITNESSES_MAX);
     store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
+    hold_history(store)
+}
+
+/// Ends the hold of a standby's witness, if that is still at this revision.
+pub(crate) fn lapse<K: Kv>(store: &mut Store<K>, standby: u32, revision: Revision) -> Result<(), StoreError> {
+    let mut witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
+    if let Some(witness) = witnesses.iter_mut().find(|it| it.standby == standby && it.revision == revision) {
+        witness.holds_history = false;
+        store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
+    }
+    hold_history(store)
+}
+
+/// Makes the sweep wait for the standbys.
+pub(crate) fn hold_history<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
+    let witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
+    let oldest = witnesses.iter().filter(|it| it.holds_history).map(|it| it.revision).min();
+    store.hold_sweep("standbys", oldest);
     Ok(())
 }
 
@@ -51,46 +83,101 @@ pub(crate) fn clear<K: Kv>(store: &mut Store<K>) {
     store.set_meta(META_WITNESSES, None);
 }
 
-/// The time in the witness of a standby.
-pub(super) fn find<S: Reader>(view: &View<S>, standby: u32) -> Result<Option<u64>, StoreError> {
-    let witnesses = decoded(view.meta(META_WITNESSES)?)?;
-    Ok(witnesses.iter().find(|witness| witness.standby == standby).map(|witness| witness.at))
-}
-
-/// Whether a witness with the time `offered` should replace the one that there is.
-pub(super) fn is_due(witnessed_at: Option<u64>, offered: u64) -> bool {
-    witnessed_at.is_none_or(|at| at.abs_diff(offered) >= RENEW_SECONDS)
-}
-
 impl<H: Host> Leader<'_, H> {
-    /// Offers the primary a witness that the copy was in step with it at `now`.
-    pub async fn renew_witness(&self, epoch: u32, now: u64) -> Result<(), MoveError> {
-        match self.exchange(epoch, &[Step::Witness(Some(now))], false).await {
-            Err(error) if error.is_transient() => Err(error),
-            // A primary of 0.1.4 keeps no witnesses, and can still be followed.
-            _ => Ok(()),
+    /// Sends a step that the primary answers with this standby's witness. Returns `None` for a
+    /// primary of 0.1.4, which keeps no witnesses and can still be followed.
+    pub async fn ask_primary(&self, standby: u32, step: Step) -> Result<Option<Primary>, MoveError> {
+        let epoch = self.progress()?.state.epoch;
+        match self.exchange_as(standby, epoch, &[step], false).await {
+            Err(MoveError::Obstacle(text)) if text == UNKNOWN_STEP => Ok(None),
+            answer => answer.map(Some),
         }
+    }
+
+    /// As [`Leader::ask_primary`], but fails if the primary has lost the witness.
+    pub async fn ask_same_primary(&self, step: Step) -> Result<Option<Primary>, MoveError> {
+        // A later renewal must not count against this answer.
+        let state = self.progress()?.state;
+        let primary = self.ask_primary(state.id, step).await?;
+        let is_lost = primary.as_ref().is_some_and(|it| it.asked.witness < state.proofs.witnessed);
+        if is_lost && !self.has(MoveFlaw::IgnoresWitness) {
+            return Err(self.parted("lacks the witness of this standby"));
+        }
+        Ok(primary)
+    }
+
+    /// Fails if the source is a primary that has lost the witness.
+    pub async fn check_witness(&self) -> Result<(), MoveError> {
+        if self.progress()?.state.proofs.witnessed.is_some() {
+            self.ask_same_primary(Step::AskWitness).await?;
+        }
+        Ok(())
+    }
+
+    /// Moves the witness to the copy's revision. Fails if the primary has lost it.
+    pub async fn renew_witness(&self) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        if own.state.parting().is_some() {
+            return Ok(());
+        }
+        let least = own.state.proofs.witnessed;
+        let offer = Step::Witness { revision: own.revision, least, holds_history: true };
+        let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
+        if found > least {
+            self.note_witness(found).await;
+        }
+        Ok(())
+    }
+
+    /// Leaves a witness at a primary that is taken to have this cluster's history up to `revision`.
+    /// Returns the one that the primary has then.
+    pub async fn leave_first_witness(
+        &self,
+        standby: u32,
+        revision: Revision,
+    ) -> Result<Option<Revision>, MoveError> {
+        // Another leader may choose another id, and nobody would release the history of this one.
+        let offer = Step::Witness { revision, least: None, holds_history: false };
+        Ok(self.ask_primary(standby, offer).await?.and_then(|primary| primary.asked.witness))
+    }
+
+    /// Records a witness that the primary has confirmed. The log refuses that while a member runs
+    /// 0.1.4, and the next renewal tries again.
+    pub async fn note_witness(&self, revision: Option<Revision>) {
+        let _ = propose(self.host, self.stage, &[Step::Witnessed(revision)]).await;
+    }
+
+    /// Gives a primary that is equal up to `revision` a witness, before it leads again. It may have
+    /// been restored from a snapshot of this cluster.
+    pub async fn adopt_primary(&self, revision: Revision) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        let found = self.leave_first_witness(state.id, revision).await?;
+        if found < state.proofs.witnessed {
+            return propose(self.host, self.stage, &[Step::Witnessed(found)]).await;
+        }
+        self.note_witness(found).await;
+        Ok(())
     }
 
     /// Fails unless the source is known to have all that the copy has, or a later state of it. Only
     /// then may the copy be given up.
     pub async fn check_copy_is_spare(&self) -> Result<(), MoveError> {
         self.check_not_parted()?;
-        let own = self.progress()?;
-        let in_step = own.state.complete.filter(|_| own.state.is_standby && own.state.next_page.is_none());
-        let Some((in_step_at, _)) = in_step else { return Ok(()) };
-        self.source_revision().await?;
-        let witnessed_at = match self.exchange(own.state.epoch, &[Step::Witness(None)], false).await {
-            Err(MoveError::Obstacle(text)) if text == UNKNOWN_STEP => None,
-            answer => answer?.witnessed_at,
-        };
-        if witnessed_at.is_some_and(|at| at.saturating_add(AGE_SECONDS_MAX) >= in_step_at) {
+        let state = self.progress()?.state;
+        let was_never_in_step = state.complete.is_none() && state.proofs.witnessed.is_none();
+        if !state.is_standby || !state.has_last_copy() || was_never_in_step {
+            return Ok(());
+        }
+        if !self.has(MoveFlaw::IgnoresWitness) {
+            self.source_revision().await?;
+        }
+        if self.ask_same_primary(Step::AskWitness).await?.is_some() && state.proofs.witnessed.is_some() {
             return Ok(());
         }
         Err(MoveError::Parted(format!(
-            "the standby needs a new copy, but the primary cannot show that it has the same history: it was \
-             restored, has lost its disks, or runs 0.1.4. {}",
-            self.advice_for_last_copy(own.revision)
+            "the standby needs a new copy, but the primary cannot show that it has the same history, because a \
+             member of either cluster has run 0.1.4. {}",
+            self.advice_for_last_copy()
         )))
     }
 }

@@ -36,7 +36,7 @@ use crate::metadata::{
     self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
     held_keys_of, is_local,
 };
-use crate::move_state::{GUESSED_TTL, META_MOVE, UNKNOWN_TTL};
+use crate::move_state::{GUESSED_TTL, META_MOVE, META_PROOFS, UNKNOWN_TTL};
 use crate::shard_map::{
     Division, KeySample, META_ABANDONED, META_COMPARISON, META_INTENTS, META_SHARDS, SpanSet,
 };
@@ -305,6 +305,7 @@ impl<K: Kv> Founding<K> {
                 store.set_lease(id, Some(GUESSED_TTL))?;
             }
             store.set_meta(META_MOVE, None);
+            store.set_meta(META_PROOFS, None);
         }
         records::inherit(&mut store)?;
         crate::moving::witness::clear(&mut store);

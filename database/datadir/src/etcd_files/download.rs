@@ -1,6 +1,8 @@
 //! A snapshot of a running etcd, for a cluster that follows it. Its file has no name, so nothing
 //! is left of it after a crash.
 
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -30,6 +32,8 @@ pub struct Download {
     pub compacted: i64,
     /// Its users and roles.
     pub users: Users,
+    /// Its leases, with their seconds to live.
+    pub leases: BTreeMap<i64, i64>,
 }
 
 impl Download {
@@ -43,11 +47,17 @@ impl Download {
             .try_for_each(|piece| file.write_all(&piece))
             .and_then(|()| file.rewind())
             .map_err(file_error(directory))?;
-        let file = EtcdFile::of(file, Path::new(NAME), RestoreOptions::default(), &mut Vec::new())?;
+        Download::of_file(file, Path::new(NAME))
+    }
+
+    /// Checks a snapshot that is on the disk already. Errors call it `name`.
+    pub(crate) fn of_file(file: File, name: &Path) -> Result<Download, RestoreError> {
+        let file = EtcdFile::of(file, name, RestoreOptions::default(), &mut Vec::new())?;
         let file = file.ok_or_else(|| refused("it has an unknown format"))?;
         file.check_storage_version()?;
         let users = Users { revision: file.users_revision()?, changes: file.read_users(&mut Vec::new())? };
-        Ok(Download { compacted: file.compacted()?, users, file })
+        let leases = file.leases()?.into_iter().collect();
+        Ok(Download { compacted: file.compacted()?, users, leases, file })
     }
 
     /// Passes on all changes in their order, and then an empty page.

@@ -188,13 +188,22 @@ impl EtcdFile {
         if importing.last_change().is_some() {
             return Ok(importing);
         }
+        for (id, ttl_seconds) in self.leases()? {
+            importing.grant(id, ttl_seconds).map_err(|error| self.refused(error))?;
+        }
+        Ok(importing)
+    }
+
+    /// The id of each lease, with its seconds to live.
+    pub(super) fn leases(&self) -> Result<Vec<(i64, i64)>, RestoreError> {
         let reader = self.reader()?;
+        let mut leases = Vec::new();
         for entry in reader.bucket(b"lease").map_err(|error| self.damaged(error))? {
             let (_, value) = entry.map_err(|error| self.damaged(error))?;
             let lease = Lease::decode(value).map_err(|error| self.broken(&format!("a lease: {error}")))?;
-            importing.grant(lease.id, lease.ttl).map_err(|error| self.refused(error))?;
+            leases.push((lease.id, lease.ttl));
         }
-        Ok(importing)
+        Ok(leases)
     }
 
     /// Imports the history that `importing` lacks. After an interruption all that was read is

@@ -2,7 +2,9 @@
 //! needs an etcd that leads, a Synod stands in for it.
 
 use crate::machine::{Machine, Member};
-use crate::standby::{THERE, start_follower, start_standby, wait_for_output, wait_until_in_step};
+use crate::standby::{
+    THERE, restore_primary, start_follower, start_standby, wait_for_output, wait_until_in_step,
+};
 
 const LAST_COPY: &str = "which may be the last one";
 const LOGIN: &str = "--follow-user root --follow-password-file password";
@@ -61,8 +63,8 @@ fn a_standby_outlives_an_empty_primary() {
     assert!(machine.ok(&format!("{THERE} lease timetolive $(cat lease)")).contains("TTL(600s)"));
 }
 
-// Guarantee (cluster): A standby that a compaction has overtaken copies again only from a primary
-// that has its history.
+// Guarantee (cluster): A standby that a compaction has overtaken goes on only with a primary that has
+// its history.
 #[test]
 fn only_the_same_history_replaces_a_copy() {
     let machine = Machine::new();
@@ -77,8 +79,20 @@ fn only_the_same_history_replaces_a_copy() {
     let _empty = machine.serve("", "--data-dir empty");
     machine.ok("for n in $(seq 20); do synod put other $n; done; synod compaction --physical 21");
     let _standby = start_standby(&machine);
-    wait_for_status(&machine, "cannot show that it has the same history");
+    wait_for_status(&machine, "lacks the witness of this standby");
     assert_eq!(machine.ok(&format!("{THERE} get new --consistency s")), "new\n9\n");
+}
+
+// Guarantee (cluster): A restore is noticed although it has all of the standby's revisions.
+#[test]
+fn a_restored_primary_lacks_the_witness() {
+    let machine = Machine::new();
+    let [primary, _standby] = start_pair(&machine, "--standby");
+    machine.ok("synod snapshot save all");
+    drop(primary);
+    let _restored = restore_primary(&machine, "all", "");
+    assert_eq!(wait_for_status(&machine, "lacks the witness of this standby"), 1);
+    assert_is_kept(&machine);
 }
 
 // Guarantee (cluster): When etcd has used a revision again, no read mixes its two histories, and the

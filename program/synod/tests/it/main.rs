@@ -17,6 +17,7 @@ mod full_disk;
 mod kdc;
 mod last_copy;
 mod log;
+mod long_outage;
 mod lost_data;
 mod lost_source;
 mod machine;

@@ -20,7 +20,7 @@ pub fn start_standby(machine: &Machine) -> Member {
 }
 
 /// Restores the primary from a snapshot into the directory `new`, with its usual flags.
-fn restore_primary(machine: &Machine, file: &str, flags: &str) -> Member {
+pub fn restore_primary(machine: &Machine, file: &str, flags: &str) -> Member {
     let peer =
         "--initial-advertise-peer-urls http://127.0.0.1:$PEER --initial-cluster a=http://127.0.0.1:$PEER";
     machine.ok(&format!("synod snapshot restore {file} --name a --data-dir new {peer} {flags}"));
@@ -178,6 +178,18 @@ fn a_finished_move_fences_the_lost_primary() {
     wait_for_output(&machine, "synod status", "a fence");
     machine.fails("synod put a 2", 1, FENCED);
     assert!(machine.ok(&format!("{THERE} status")).contains("Healthy"));
+    machine.fails("synod move back --force", 1, "the standby still runs");
+}
+
+#[test]
+fn an_operator_fences_a_cluster_by_hand() {
+    let machine = Machine::new();
+    let _primary = machine.serve("", "");
+    machine.fails("synod move fence < /dev/null", 64, "add --yes");
+    machine.ok("synod move fence --dry-run 2>&1; synod put a 1");
+    assert!(machine.ok("synod move fence --yes 2>&1").contains("fenced:"));
+    machine.fails("synod put a 2", 1, FENCED);
+    machine.ok("synod move back --force; synod put a 3");
 }
 
 // Guarantee (cluster): A standby that leads by force feeds only a primary that has its history.

@@ -88,7 +88,8 @@ impl Source for Costly {
     }
     async fn snapshot(&self) -> Answer<Snapshot<NoChanges>> {
         poll_fn(|_| if self.is_downloaded.get() { Poll::Ready(()) } else { Poll::Pending }).await;
-        Ok(Snapshot { compacted: 0, bytes: 0, users: Default::default(), history: NoChanges })
+        let (users, leases) = Default::default();
+        Ok(Snapshot { compacted: 0, bytes: 0, users, leases, history: NoChanges })
     }
     async fn watch(&self, from: Revision) -> Answer<Watch> {
         self.watches.set(self.watches.get() + 1);
@@ -205,4 +206,48 @@ fn the_end_of_a_large_lease_goes_back_as_one_small_request() {
     let fed = async { Feedback::begin(&leader).await?.round(true).await };
     assert_eq!(member.run(pin!(fed)), Some(Ok(())));
     assert_eq!(member.source.store.borrow().revision(), member.progress().revision);
+}
+
+// Guarantee (cluster): A value that etcd takes from a client does not end the way back.
+#[test]
+fn a_value_at_the_limit_goes_back_without_its_comparisons() {
+    let member = Member::following_source(Costly::new(Link::Fast));
+    member.order(Phase::Leading);
+    member.enter(Phase::Switching);
+    member.enter(Phase::Leading);
+    let sized = |bytes| {
+        Operation::Put(PutRequest { key: "k".into(), value: vec![0; bytes].into(), ..Default::default() })
+    };
+    let largest = (0..REQUEST_BYTES_MAX).rev().map(sized).find(|it| it.encode().len() <= REQUEST_BYTES_MAX);
+    member.apply(Change::Store(largest.unwrap()));
+    let leader = member.leader();
+    let fed = async { Feedback::begin(&leader).await?.round(true).await };
+    assert_eq!(member.run(pin!(fed)), Some(Ok(())));
+    assert_eq!(member.source.store.borrow().revision(), 2);
+}
+
+// Guarantee (cluster): The clients of a move do not wait for a feed that has stalled.
+#[test]
+fn a_copy_that_falls_behind_passes_requests_on() {
+    let member = Member::following_source(Costly::new(Link::Silent));
+    assert_eq!(member.run(pin!(member.leader().keep_pace())), Some(Ok(())));
+    assert_eq!(member.phase(), Phase::Following);
+
+    member.source.apply(&put("k".to_owned(), 0)).unwrap();
+    assert_eq!(member.run(pin!(member.leader().keep_pace())), Some(Ok(())));
+    let state = member.progress().state;
+    assert!(state.phase.passes_reads_on() && state.is_whole() && !state.is_in_step(), "{state:?}");
+}
+
+// Guarantee (cluster): A stale copy notices an etcd that was restored and has passed it.
+#[test]
+fn a_stale_copy_is_not_given_up_for_another_history() {
+    let member = Member::following_source(Costly::new(Link::Fast));
+    member.step(Step::Mirror { revision: 2, operation: put("first".to_owned(), 0) });
+    member.enter(Phase::Stale);
+    for key in ["second", "third"] {
+        member.source.apply(&put(key.to_owned(), 0)).unwrap();
+    }
+    member.run(pin!(copy::run(&member)));
+    assert!(member.progress().state.parting().is_some_and(|it| it.contains("revision 2 a second time")));
 }

@@ -15,8 +15,10 @@ use crate::auth::UserChange;
 use crate::change::{Change, Envelope};
 use crate::codec::Codec;
 use crate::decided::leases_of;
-use crate::move_state::{Fence, GUESSED_TTL, META_MOVE, MoveChange, MoveState, Phase, Step, UNKNOWN_TTL};
-use crate::moving::witness;
+use crate::move_state::{
+    Fence, GUESSED_TTL, META_MOVE, META_PROOFS, MoveChange, MoveState, Phase, Proofs, Step, UNKNOWN_TTL,
+};
+use crate::moving::witness::{self, Witness};
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::Batch;
 
@@ -62,9 +64,16 @@ impl<K: Kv> State<K> {
             Step::Begin { compacted, .. } if !self.may_start_over(*compacted) => OUTDATED,
             Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
             Step::Fence(true) if self.map.is_divided() => OUTDATED,
-            &Step::Witness(Some(at)) => {
+            &Step::Saved(revision) if revision != self.store.revision() => OUTDATED,
+            &Step::Witness { revision, holds_history, .. } => {
                 let standby = change.standby.expect("only a standby's witness is accepted");
-                expect_engine(witness::leave(&mut self.store, standby, at));
+                self.compacting |= self.store.is_sweep_held();
+                expect_engine(witness::leave(&mut self.store, Witness { standby, revision, holds_history }));
+                Reply::Completed
+            }
+            &Step::Lapse { standby, revision } => {
+                self.compacting |= self.store.is_sweep_held();
+                expect_engine(witness::lapse(&mut self.store, standby, revision));
                 Reply::Completed
             }
             Step::Base { page, changes } => self.add_base(*page, changes)?,
@@ -108,6 +117,7 @@ impl<K: Kv> State<K> {
         }
         let mut moving = MoveState::clone(&self.moving);
         moving.next_page = (!changes.is_empty()).then_some(page + 1);
+        moving.proofs.saved = moving.saved_revision();
         moving.marks.extend(marks);
         self.store_move(moving);
         Ok(Reply::Completed)
@@ -157,7 +167,11 @@ impl<K: Kv> State<K> {
                 (moving.next_page, moving.marks) = (Some(0), Vec::new());
                 moving.enter(Phase::Copying, revision, "");
             }
-            Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) | Step::Witness(_) => {}
+            Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
+            Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
+            Step::Witnessed(revision) => moving.proofs.witnessed = revision,
+            Step::Saved(revision) => moving.proofs.saved = Some(revision),
+            Step::FallBehind(reason) => moving.enter(Phase::Copying, revision, &reason),
             Step::Leases(leases) => leases.into_iter().for_each(|(id, ttl)| self.set_lease(id, ttl, batch)),
             // Patroni fails if the term of a cluster goes down.
             Step::Identify { cluster_id, term } => {
@@ -186,10 +200,16 @@ impl<K: Kv> State<K> {
             Step::Fence(is_raised) => {
                 moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
             }
-            Step::Force { skipped } | Step::ForceStale { skipped } => {
+            Step::Force { skipped } | Step::ForceStale { skipped } | Step::Revert { skipped, .. } => {
                 if let Err(error) = self.store.bump_revision(skipped) {
                     return Reply::Applied { revision, outcome: Err(error) };
                 }
+                batch.abandoned = Some((Span::ALL, revision));
+                self.compacting = true;
+                // The keys of a saved copy are older than the revision of their base.
+                let revision = moving.saved_revision().unwrap_or(revision);
+                moving.next_page = None;
+                moving.proofs.saved = None;
                 match moving.fenced_by().filter(|_| !moving.phase.is_under_way()) {
                     Some(id) => {
                         moving.fences.insert(id, Fence::OVERRULED);
@@ -198,7 +218,6 @@ impl<K: Kv> State<K> {
                     None => moving.enter(Phase::Leading, revision, ""),
                 }
                 (moving.forced_at, moving.equal) = (Some(revision), None);
-                (batch.abandoned, self.compacting) = (Some((Span::ALL, revision)), true);
             }
         }
         let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
@@ -228,6 +247,10 @@ impl<K: Kv> State<K> {
 
     fn store_move(&mut self, moving: MoveState) {
         self.store.set_meta(META_MOVE, Some(moving.to_bytes()));
+        if moving.proofs != self.moving.proofs {
+            let proofs = Some(moving.proofs).filter(|proofs| *proofs != Proofs::default());
+            self.store.set_meta(META_PROOFS, proofs.map(|proofs| proofs.to_bytes()));
+        }
         self.moving = Arc::new(moving);
     }
 }

@@ -29,7 +29,8 @@ use crate::flaws::{DamageFlaw, MaintenanceFlaw, ShardFlaw};
 use crate::lessor::LEASE_SECONDS_MAX;
 use crate::level::{exit_with, too_new};
 use crate::metadata::{self, META_POINT, META_SESSIONS};
-use crate::move_state::{META_MOVE, MoveState};
+use crate::move_state::MoveState;
+use crate::moving::witness;
 use crate::node::{Applied, Done, Node};
 use crate::quota::{DiskSpace, Quota, Usage};
 use crate::session::Sessions;
@@ -138,9 +139,10 @@ impl<K: Kv> State<K> {
         self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
         self.auto = decode_stored(self.store.meta(META_AUTO)?, "orders for the planner")?.unwrap_or_default();
         self.intents = decode_stored(self.store.meta(META_INTENTS)?, "intents")?.unwrap_or_default();
-        self.moving = Arc::new(MoveState::load(self.store.meta(META_MOVE)?)?);
+        self.moving = Arc::new(MoveState::load(|name| self.store.meta(name))?);
         self.lease_spans = LeaseSpans::default();
         hold_history(&mut self.store)?;
+        witness::hold_history(&mut self.store)?;
         self.holdings.load(&self.store, self.point.index)
     }
 

@@ -16,7 +16,7 @@ use synod_storage::mvcc::StoreError;
 
 use super::{MemberHandle, fold};
 use crate::engine::background;
-use crate::engine::source::{Etcd, FileSpool};
+use crate::engine::source::{Etcd, FileSpool, SavedFile};
 use crate::member_api::Consistency;
 
 pub struct MoveHost<'h>(pub &'h MemberHandle);
@@ -25,6 +25,7 @@ impl Host for MoveHost<'_> {
     type Reader = <synod_datadir::Engine as Kv>::Snapshot;
     type Source = Etcd;
     type Spool = FileSpool;
+    type SavedCopy = SavedFile;
 
     fn config(&self) -> MoveConfig {
         MoveConfig {
@@ -108,6 +109,10 @@ impl Host for MoveHost<'_> {
 
     fn spool(&self) -> Result<FileSpool, MoveError> {
         FileSpool::create(&self.0.config.data_dir)
+    }
+
+    fn saved_copy(&self) -> &SavedFile {
+        &self.0.shared.moving.saved_copy
     }
 
     fn is_disk_full(&self) -> bool {

@@ -4,6 +4,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -11,7 +12,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod_database::auth::{AuthError, Rights};
 use synod_database::move_state::{MoveState, Order, Phase};
-use synod_database::moving::orders::{self, REHEARSAL};
+use synod_database::moving::orders::{self, FENCE, REHEARSAL};
 use synod_database::moving::{
     Exchange, Executed, FENCED, Host as _, MoveError, Primary, Progress, Source as _, front,
 };
@@ -127,10 +128,31 @@ impl MemberHandle {
         Ok(())
     }
 
-    /// Whether a view has a whole state that the source has lost, so that it is worth saving.
-    pub(super) fn is_last_copy_of_source(&self, view: &StoreView) -> Result<bool, RequestError> {
-        let state = self.shared.moving.is_active().then(|| MoveState::of(view)).transpose()?;
-        Ok(state.is_some_and(|state| state.parting().is_some() && state.may_lead_while_stale()))
+    /// The last whole state of a copy that does not follow, if the source cannot show a later one.
+    pub(super) fn last_copy_of_source(&self) -> Result<Option<Arc<StoreView>>, RequestError> {
+        let moving = &self.shared.moving;
+        if !moving.lacks_copy() {
+            return Ok(None);
+        }
+        let view = self.shared.view()?;
+        let state = MoveState::of(&view)?;
+        if !state.may_lead_while_stale() || state.parting().is_none() && moving.last_lag().is_ok() {
+            return Ok(None);
+        }
+        let is_saved_copy = |saved: &Arc<StoreView>| state.saved_revision() == Some(saved.revision());
+        Ok(if state.is_whole() { Some(view) } else { moving.saved_copy.view().filter(is_saved_copy) })
+    }
+
+    /// The view for a serializable read at a standby that waits for a new copy, and has lost its primary.
+    pub(super) fn last_copy_for(
+        &self,
+        consistency: Consistency,
+        check: impl Fn(Rights<'_>) -> Result<(), AuthError>,
+    ) -> Result<Option<Arc<StoreView>>, RequestError> {
+        if consistency == Consistency::Linearizable || !self.source().is_standby() {
+            return Ok(None);
+        }
+        self.last_copy_of_source()?.map(|view| self.permit_now(check).map(|()| view)).transpose()
     }
 
     pub(super) fn watch_at_source(&self) -> WatchStream {
@@ -243,6 +265,10 @@ impl MoveApi for MemberHandle {
     fn steer(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
         Box::pin(async move {
             let obstacle = |text: &str| MoveError::Obstacle(text.to_owned());
+            if order.as_ref().is_some_and(|order| order.phase == FENCE) {
+                orders::fence(&MoveHost(self)).await?;
+                return Ok(self.describe_move().unwrap_or_default().to_string());
+            }
             self.describe_move().ok_or_else(|| {
                 obstacle("this cluster follows no etcd, and is no standby. Ask the cluster that has --follow")
             })?;

@@ -44,10 +44,11 @@ impl MemberHandle {
             error => error.into(),
         })?;
         let view = self.shared.view()?;
-        if !request.wants_hash {
+        if !request.wants_hash && !request.wants_history() {
             return Ok(request.answer(&*view)?);
         }
         let answer = background::run("synod-hash", move || request.answer(&*view)).await?;
-        Ok(answer.ok_or_else(|| RequestError::Internal("the hash has failed".to_owned()))??)
+        Ok(answer
+            .ok_or_else(|| RequestError::Internal("the answer to the standby has failed".to_owned()))??)
     }
 }

@@ -21,6 +21,9 @@ impl MemberHandle {
     ) -> Result<Read<RangeResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() {
+            if let Some(view) = self.last_copy_for(consistency, |it| it.read(&request.range))? {
+                return read_view(view, is_slow_range(&request), move |view| view.range(&request)).await;
+            }
             let at_source = || self.source().range(&request).boxed();
             if let Some(read) =
                 self.read_in_move(consistency, |it| it.read(&request.range), at_source).await?
@@ -58,6 +61,9 @@ impl MemberHandle {
     ) -> Result<Read<TxnResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() {
+            if let Some(view) = self.last_copy_for(consistency, |it| it.txn(&request, &|_| Vec::new()))? {
+                return read_view(view, is_slow_txn(&request), move |view| view.txn(&request)).await;
+            }
             let at_source = || self.source().txn(&request).boxed();
             if let Some(read) =
                 self.read_in_move(consistency, |it| it.txn(&request, &|_| Vec::new()), at_source).await?

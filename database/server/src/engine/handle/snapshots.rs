@@ -47,10 +47,13 @@ impl MemberHandle {
         self.shared.alarms.check_read()?;
         let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
-        let view = self.shared.view()?;
-        if !self.is_last_copy_of_source(&view)? {
-            self.check_copy(&view)?;
-        }
+        let view = match self.last_copy_of_source()? {
+            Some(view) => view,
+            None => {
+                let view = self.shared.view()?;
+                self.check_copy(&view).map(|()| view)?
+            }
+        };
         let is_whole = held_keys_of(&*view)?.is_none();
         let lost = lost.map_or_else(|| Ok(SpanSet::default()), |lost| keys_of(&view, lost))?;
         let (pieces, receiver) = mpsc::channel(1);

@@ -5,6 +5,7 @@ mod clients;
 mod connection;
 mod convert;
 mod counting;
+mod saved_copy;
 mod snapshot;
 mod spool;
 mod watches;
@@ -40,12 +41,14 @@ use tonic::Code;
 
 use self::connection::{Connection, Connections};
 pub use self::connection::{Dial, DialError, FollowOptions, Login};
+pub use self::saved_copy::SavedFile;
 pub use self::spool::FileSpool;
 pub use self::watches::pass_on;
 use crate::api::errors;
 use crate::member_api::{LeaseTimeToLive, Read};
 
-/// The multiples of the usual patience for a client's request, and for a hash of the whole store.
+/// The multiples of the usual patience for a client's request, and for a hash of the whole store or
+/// a page of history on a slow link.
 const LONG: u32 = 3;
 const VERY_LONG: u32 = 200;
 /// On a slow link, this time between two transactions keeps their order well enough.
@@ -428,7 +431,11 @@ impl Source for Etcd {
     }
 
     async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError> {
-        let patience = if request.has_steps() { LONG } else { 1 };
+        let patience = match request.has_steps() {
+            true if request.wants_history() => VERY_LONG,
+            true => LONG,
+            false => 1,
+        };
         Ok(self.exchange_at(&self.connections.shared().await?, patience, request).await?.1)
     }
 

@@ -24,7 +24,7 @@ use crate::engine::background;
 /// The pieces that wait for the disk. etcd's have 32 KiB.
 const PIECES_MAX: usize = 16;
 /// The disk must have this much room beside the snapshot, for the member's own writes.
-const SPARE_BYTES: u64 = 256 << 20;
+pub(super) const SPARE_BYTES: u64 = 256 << 20;
 
 /// The pages of a snapshot.
 pub struct History(mpsc::Receiver<Result<Vec<KeyChange>, RestoreError>>);
@@ -53,18 +53,8 @@ pub async fn download(
     // Another Synod would send its own format.
     request.metadata_mut().insert("snapshot-format", tonic::metadata::MetadataValue::from_static("etcd"));
     let mut stream = connections.answer(&connection, patience, client.snapshot(request)).await?.into_inner();
-    let ((pieces, mut received), (pages, history)) = (mpsc::channel(PIECES_MAX), mpsc::channel(1));
-    let (opened, head) = oneshot::channel();
-    let read = move || match Download::of(std::iter::from_fn(|| received.blocking_recv()), &directory) {
-        Err(error) => drop(opened.send(Err(error))),
-        Ok(download) => {
-            let _ = opened.send(Ok((download.compacted, download.users.clone())));
-            let send =
-                |page| pages.blocking_send(Ok(page)).map_or(ControlFlow::Break(()), ControlFlow::Continue);
-            let _ = download.read(send).map_err(|error| pages.blocking_send(Err(error)).is_ok());
-        }
-    };
-    background::spawn("synod-copy", read).map_err(|_| thread_failed())?;
+    let (pieces, mut received) = mpsc::channel(PIECES_MAX);
+    let opened = read(move || Download::of(std::iter::from_fn(|| received.blocking_recv()), &directory))?;
     let mut bytes = 0;
     while let Some(piece) =
         connections.answer(&connection, patience, stream.message()).await.map_err(explain)?
@@ -79,8 +69,32 @@ pub async fn download(
     if left_out.has_keys() {
         return Err(lacks_keys(&left_out));
     }
-    let (compacted, users) = head.await.map_err(|_| thread_failed())?.map_err(error_of)?;
-    Ok(Snapshot { compacted, bytes, users, history: History(history) })
+    Ok(Snapshot { bytes, ..opened.await? })
+}
+
+/// Starts a thread that opens a snapshot, and then reads its pages.
+pub(super) fn read(
+    open: impl FnOnce() -> Result<Download, RestoreError> + Send + 'static,
+) -> Result<impl Future<Output = Result<Snapshot<History>, MoveError>>, MoveError> {
+    let (pages, history) = mpsc::channel(1);
+    let (opened, head) = oneshot::channel();
+    let read = move || match open() {
+        Err(error) => drop(opened.send(Err(error))),
+        Ok(mut download) => {
+            let _ = opened.send(Ok(Snapshot {
+                compacted: download.compacted,
+                bytes: 0,
+                users: download.users.clone(),
+                leases: std::mem::take(&mut download.leases),
+                history: History(history),
+            }));
+            let send =
+                |page| pages.blocking_send(Ok(page)).map_or(ControlFlow::Break(()), ControlFlow::Continue);
+            let _ = download.read(send).map_err(|error| pages.blocking_send(Err(error)).is_ok());
+        }
+    };
+    background::spawn("synod-copy", read).map_err(|_| thread_failed())?;
+    Ok(async { head.await.map_err(|_| thread_failed())?.map_err(error_of) })
 }
 
 /// What a member of 0.1.4 names in the status OK.

@@ -13,7 +13,7 @@ use synod_machine::Mono;
 use synod_storage::kv::Kv;
 use tokio::sync::watch;
 
-use crate::engine::source::{Etcd, FollowOptions};
+use crate::engine::source::{Etcd, FollowOptions, SavedFile};
 
 pub struct Moving {
     is_active: AtomicBool,
@@ -23,6 +23,7 @@ pub struct Moving {
     /// The same state, for those who need not wake with each revision.
     pub state: watch::Sender<Arc<MoveState>>,
     pub source: Etcd,
+    pub saved_copy: SavedFile,
     pub began: Instant,
     /// See [`Host::current_at`](synod_database::moving::Host::current_at).
     pub current_at: watch::Sender<Option<Mono>>,
@@ -39,6 +40,7 @@ impl Moving {
             progress: watch::Sender::default(),
             state: watch::Sender::default(),
             source: Etcd::new(options, config),
+            saved_copy: SavedFile::new(&config.data_dir),
             began: Instant::now(),
             current_at: watch::Sender::default(),
             lag: watch::Sender::default(),
@@ -77,7 +79,7 @@ impl Moving {
         }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
         // The notes of a copy tell its progress.
-        let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying);
+        let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying) && !state.has_fallen_behind();
         let note = state.notes.values().next().filter(|_| !has_progress).cloned();
         state.parting().map(str::to_owned).or(unreachable).or(note)
     }

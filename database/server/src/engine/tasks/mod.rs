@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod compactor;
+mod holds;
 pub mod leader_log;
 pub mod maintenance;
 pub mod members;

@@ -54,12 +54,17 @@ async fn take_part(handle: &MemberHandle) {
         () = report(handle) => {}
         () = Box::pin(lead(handle)) => {}
         () = measure => {}
+        () = tend_saved_copy(handle) => {}
     }
     handle.shared.metrics.move_lag.set(0);
-    let may_be_unfenced = moving.state.borrow().may_have_unfenced_primary();
-    if may_be_unfenced && !moving.source.options().members.is_empty() {
+    if moving.source.is_standby() && !moving.source.options().members.is_empty() {
         Box::pin(lead(handle)).await;
     }
+}
+
+async fn tend_saved_copy(handle: &MemberHandle) {
+    drop(handle.shared.moving.state.subscribe().wait_for(|state| state.is_standby).await);
+    Box::pin(moving::tend_saved_copy(&MoveHost(handle))).await;
 }
 
 async fn lead(handle: &MemberHandle) {

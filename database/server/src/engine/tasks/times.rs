@@ -1,4 +1,5 @@
-//! Records the [times of revisions](synod_database::times), and watches the continuous backups.
+//! Records the [times of revisions](synod_database::times), and watches the continuous backups
+//! and the history that is kept for standbys.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use synod_database::node::Command;
 use synod_database::times::{self, MARK_EVERY, Mark};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use super::holds::Holds;
 use super::store_format::CONVERT_AFTER;
 use crate::engine::handle::MemberHandle;
 use crate::engine::options::RevisionTimes;
@@ -25,6 +27,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
     let (shared, mut ticks) = (&handle.shared, interval(MARK_EVERY));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut upgraded_at, mut warned) = (Instant::now(), BTreeMap::new());
+    let mut holds = Holds::default();
     // A refused entry is proposed again at the next tick.
     let propose = async |change| drop(handle.command(Command::Propose(change)).await);
     loop {
@@ -44,6 +47,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
                 propose(Change::Backup(RecordChange::Lapse(record.line, record.saved).into())).await;
             }
         }
+        holds.review(&handle).await;
         let Ok((last, _)) = shared.view().and_then(|view| times::split(&*view, |_| true, 0)) else {
             continue;
         };

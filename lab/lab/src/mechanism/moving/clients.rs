@@ -59,9 +59,16 @@ impl Client {
         let think = shared.up_to(shared.config.unit * 2) + shared.config.unit / 8;
         while !shared.is_healed() {
             shared.rest(think).await;
-            if (shared.config.is_standby || shared.judge.borrow().etcd_leads()) && shared.etcd_has_leader() {
-                self.change_etcd();
-            }
+            self.change_etcd_if_it_leads();
+        }
+    }
+
+    /// The client of a primary does not know whether that leads.
+    pub fn change_etcd_if_it_leads(&mut self) {
+        let shared = &self.shared;
+        let is_used = shared.config.is_standby || shared.judge.borrow().etcd_leads();
+        if is_used && shared.etcd_has_leader() && !shared.etcd.borrow().is_replaced {
+            self.change_etcd();
         }
     }
 
@@ -117,6 +124,18 @@ impl Client {
         }
     }
 
+    /// Returns a function that takes the verdict on a request that begins now. Nothing is promised
+    /// to one that has met a source with another history.
+    fn verdicts(&self) -> impl Fn(&dyn Fn() -> Verdict) + use<> {
+        let shared = self.shared.clone();
+        let was_resolved = shared.etcd.borrow().is_replaced && !shared.has_two_histories();
+        move |verdict| {
+            if was_resolved || !shared.etcd.borrow().is_replaced {
+                shared.report(verdict());
+            }
+        }
+    }
+
     /// Returns what an answer must not fall behind, if its request begins now.
     fn floor(&self) -> impl Fn() -> Revision + use<> {
         let (shared, floor) = (self.shared.clone(), self.shared.judge.borrow().floor());
@@ -130,28 +149,30 @@ impl Client {
 
     async fn read(&mut self, member: &Member) -> Result<(), MoveError> {
         let (floor, range) = (self.floor(), KeyRange::prefix("k"));
+        let report = self.verdicts();
         let (view, floor) = (member.run(member.read()).await?, floor());
         (self.revision, self.seen) = (view.revision(), keys(&view, range.clone()));
-        self.shared.report(self.shared.judge.borrow_mut().read(floor, self.revision, range, &self.seen));
+        report(&|| self.shared.judge.borrow_mut().read(floor, self.revision, range.clone(), &self.seen));
         Ok(())
     }
 
     async fn change(&mut self, member: &Member, operation: Operation) -> Result<(), MoveError> {
         let (shared, floor, began) = (&self.shared, self.floor(), self.shared.now());
+        let report = self.verdicts();
         match (member.run(member.change(&operation)).await, floor()) {
             (Ok(executed), floor) => {
-                shared.report(shared.judge.borrow_mut().changed(floor, &operation, &executed));
+                report(&|| shared.judge.borrow_mut().changed(floor, &operation, &executed));
                 self.revision = executed.revision;
                 if let Operation::LeaseGrant { ttl_seconds, .. } = operation {
-                    shared.report(self.take_promise(began, Some(ttl_seconds)));
+                    report(&|| self.take_promise(began, Some(ttl_seconds)));
                 } else if let Operation::LeaseRevoke { id } = operation {
                     self.revoked = Some(id);
                 }
             }
-            (Err(MoveError::Store(_)), _) => shared.report(shared.judge.borrow_mut().refused(&operation)),
+            (Err(MoveError::Store(_)), _) => report(&|| shared.judge.borrow_mut().refused(&operation)),
             (Err(error), _) => {
                 if let MoveError::Obstacle(_) = error {
-                    shared.report(shared.judge.borrow_mut().refused(&operation));
+                    report(&|| shared.judge.borrow_mut().refused(&operation));
                 }
                 // A forced switch keeps only the leases whose grants were acknowledged.
                 if let Operation::LeaseGrant { .. } = operation {
@@ -164,9 +185,10 @@ impl Client {
     }
 
     async fn renew(&mut self, member: &Member) -> Result<(), MoveError> {
+        let report = self.verdicts();
         let (began, seconds) = (self.shared.now(), member.run(member.renew(self.lease)).await?);
         self.shared.count("lease.renewals judged");
-        self.shared.report(self.take_promise(began, seconds));
+        report(&|| self.take_promise(began, seconds));
         // A lease that is left alone shows whether it lasts.
         if seconds.is_none() || self.shared.one_in(4) {
             self.lease = 0;

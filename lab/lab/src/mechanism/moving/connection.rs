@@ -14,7 +14,7 @@ use synod_machine::NodeId;
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError};
 
 use super::etcd::{Applied, Etcd, MEMBERS};
-use super::history::{hash, retained};
+use super::history::{StoreView, hash, retained};
 use super::shared::{Shared, Slot, Trouble};
 use super::tasks::{Signal, unless};
 
@@ -74,15 +74,23 @@ impl Connection {
             shared.rest(shared.latency).await;
             return Err(MoveError::NotSent("etcd refuses the connection".to_owned()));
         }
+        if shared.etcd.borrow().refuses_login {
+            shared.rest(shared.latency).await;
+            return Err(MoveError::LoginRefused("the password is wrong".to_owned()));
+        }
+        let was_replaced = shared.etcd.borrow().is_replaced;
         let answered = Rc::new((Signal::default(), Slot::default()));
         let (this, answer) = (self.clone(), answered.clone());
         shared.schedule.spawn(async move {
-            if this.travel(kind, member).await {
+            // No connection outlives the cluster.
+            let is_connected = || this.shared.etcd.borrow().is_replaced == was_replaced;
+            if this.travel(kind, member).await && is_connected() {
                 let is_led = this.shared.etcd_has_leader() && !this.shared.has(Trouble::Behind(member));
                 if is_led || kind == Kind::Local {
                     this.shared.at_etcd(|etcd, now| serve(etcd, member, now));
                 }
-                answer.1.set(this.travel(Kind::Local, member).await.then_some(()));
+                let is_answered = this.travel(Kind::Local, member).await && is_connected();
+                answer.1.set(is_answered.then_some(()));
                 answer.0.raise();
             }
         });
@@ -210,28 +218,38 @@ impl Source for Connection {
     }
 
     async fn snapshot(&self) -> Result<Snapshot<Pages>, MoveError> {
-        let (shared, view) = (self.shared.clone(), self.agreed().await?.view);
         // A file may still have the changes that a compaction is about to remove.
-        let changes = retained(&shared.etcd.borrow().versions[view.revision() as usize].view);
-        let changes = if shared.one_in(2) { changes } else { retained(&view) };
-        let stay_together = |one: &KeyChange, next: &KeyChange| {
-            let revision = one.kv.mod_revision;
-            revision > view.compacted() && revision == next.kv.mod_revision
-                || !shared.one_in(changes.len() as u64 / 4 + 1)
+        let is_swept = self.shared.one_in(2);
+        let take = move |etcd: &mut Etcd, _, _| {
+            let view = etcd.agreed.view.clone();
+            let changes =
+                retained(if is_swept { &view } else { &etcd.versions[view.revision() as usize].view });
+            (view, changes)
         };
-        let history = Pages(changes.chunk_by(stay_together).map(Vec::from).collect());
-        Ok(Snapshot { compacted: view.compacted(), bytes: 0, users: Users::default(), history })
+        let (view, changes) = self.call(Kind::Agreed, take).await?;
+        Ok(Snapshot {
+            compacted: view.compacted(),
+            bytes: 0,
+            users: Users::default(),
+            leases: view.leases()?.into_iter().collect(),
+            history: Pages::new(&self.shared, &changes, view.compacted()),
+        })
     }
 
     async fn watch(&self, from: Revision) -> Result<Watch, MoveError> {
-        let member = self.call(Kind::Local, |_, member, _| member).await?;
-        Ok(Watch { connection: self.clone(), member, next: from.max(2), is_synced: false, sent: Vec::new() })
+        let (member, was_replaced) =
+            self.call(Kind::Local, |etcd, member, _| (member, etcd.is_replaced)).await?;
+        let connection = self.clone();
+        Ok(Watch { connection, member, was_replaced, next: from.max(2), is_synced: false, sent: Vec::new() })
     }
 
     /// Its steps may arrive as late as a fence of etcd.
     async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError> {
         let (shared, kind) =
             (self.shared.clone(), if request.has_steps() { Kind::Fence } else { Kind::Agreed });
+        if request.wants_history() {
+            shared.count("standby.requests for kept history");
+        }
         let fed = move |etcd: &Etcd| {
             shared.count("standby.revisions fed");
             shared.report(shared.judge.borrow_mut().fed(etcd));
@@ -245,17 +263,33 @@ impl Source for Connection {
 }
 
 /// A downloaded snapshot.
-pub struct Pages(VecDeque<Vec<KeyChange>>);
+pub struct Pages {
+    shared: Rc<Shared>,
+    pages: VecDeque<Vec<KeyChange>>,
+}
+
+impl Pages {
+    pub fn new(shared: &Rc<Shared>, changes: &[KeyChange], compacted: Revision) -> Pages {
+        let stay_together = |one: &KeyChange, next: &KeyChange| {
+            let revision = one.kv.mod_revision;
+            revision > compacted && revision == next.kv.mod_revision
+                || !shared.one_in(changes.len() as u64 / 4 + 1)
+        };
+        Pages { shared: shared.clone(), pages: changes.chunk_by(stay_together).map(Vec::from).collect() }
+    }
+}
 
 impl Changes for Pages {
     async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError> {
-        Ok(self.0.pop_front().unwrap_or_default())
+        self.shared.rest(self.shared.page_time).await;
+        Ok(self.pages.pop_front().unwrap_or_default())
     }
 }
 
 pub struct Watch {
     connection: Connection,
     member: u64,
+    was_replaced: bool,
     next: Revision,
     /// Whether it gets each revision as it is made, so that no compaction overtakes it.
     is_synced: bool,
@@ -271,9 +305,11 @@ impl Changes for Watch {
                 return Ok(changes);
             }
             let view = || shared.etcd.borrow().member(self.member).view.clone();
-            let view =
-                shared.etcd_changed.until(|| Some(view()).filter(|it| it.revision() >= self.next)).await;
-            if !self.connection.travel(Kind::Local, self.member).await {
+            let has_ended = || shared.etcd.borrow().is_replaced != self.was_replaced;
+            let has_news = |it: &StoreView| it.revision() >= self.next || has_ended();
+            let view = shared.etcd_changed.until(|| Some(view()).filter(has_news)).await;
+            shared.schedule.sleep(shared.end_of(Trouble::SlowWatches).saturating_sub(shared.now())).await;
+            if !self.connection.travel(Kind::Local, self.member).await || has_ended() {
                 return Err(no_answer());
             }
             let is_synced = self.is_synced && !shared.has(Trouble::Congestion);

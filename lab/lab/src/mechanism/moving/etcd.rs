@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use synod_database::change::{Change, Envelope};
-use synod_database::moving::{Exchange, Executed, MoveError, Primary};
+use synod_database::moving::{Exchange, Executed, Hold, MoveError, Primary, Progress, Room};
 use synod_database::node::{Job, Reply};
 use synod_database::raft::{Configuration, Entry, Payload, Term};
 use synod_database::replica::{Replica, ReplicaConfig};
@@ -40,10 +40,20 @@ pub struct Etcd {
     deadlines: BTreeMap<LeaseId, Duration>,
     /// Whether all members are gone.
     pub is_lost: bool,
+    /// Whether it was started with older disks or empty ones, and so has another history.
+    pub is_replaced: bool,
+    /// Whether it refuses the changes that could hide that.
+    pub takes_only_puts: bool,
+    /// Whether Synod's password is wrong.
+    pub refuses_login: bool,
+    /// Whether it removes compacted history. Only a standby could tell.
+    sweeps: bool,
+    /// All changes, each with the revision after it.
+    log: Vec<(Change, Revision)>,
 }
 
 impl Etcd {
-    pub fn new() -> Etcd {
+    pub fn new(sweeps: bool) -> Etcd {
         let store =
             Replica::open(ReplicaConfig::new(ME, Configuration::of([ME])), MemoryKv::new()).expect(IN_MEMORY);
         let view = Arc::new(store.view());
@@ -54,6 +64,38 @@ impl Etcd {
             behind: BTreeMap::new(),
             deadlines: BTreeMap::new(),
             is_lost: false,
+            is_replaced: false,
+            takes_only_puts: false,
+            refuses_login: false,
+            sweeps,
+            log: Vec::new(),
+        }
+    }
+
+    /// Goes back to the state at a revision, or to empty disks for 0.
+    pub fn replace(&mut self, revision: Revision, takes_only_puts: bool, now: Duration) {
+        let former =
+            std::mem::replace(self, Etcd { is_replaced: true, takes_only_puts, ..Etcd::new(self.sweeps) });
+        for (change, _) in former.log.into_iter().take_while(|(_, after)| *after <= revision) {
+            self.apply(change, now);
+        }
+    }
+
+    pub fn progress(&self) -> Progress {
+        Progress {
+            state: self.store.move_state().clone(),
+            revision: self.revision(),
+            compacted: self.compacted(),
+        }
+    }
+
+    /// Ends the holds of standbys, as the leader of a primary does.
+    pub fn review_holds(&mut self, is_short: bool, now: Duration) {
+        let room = Room { size_bytes: 0, quota_bytes: 0, is_short };
+        if Hold::reason_to_lapse(self.store.move_state(), room, Duration::ZERO).is_some() {
+            for hold in Hold::all(&*self.agreed.view).expect(IN_MEMORY) {
+                self.apply(hold.lapse(), now);
+            }
         }
     }
 
@@ -77,6 +119,8 @@ impl Etcd {
         check_operation(operation, TXN_OPERATIONS_MAX)?;
         if !self.agreed.alarms.is_empty() {
             return Err(MoveError::Fenced);
+        } else if self.takes_only_puts && !matches!(operation, Operation::Put(_)) {
+            return Err(MoveError::Unavailable("etcd takes only puts".to_owned()));
         }
         let Reply::Applied { revision, outcome } = self.apply(Change::Store(operation.clone()), now) else {
             return Err(MoveError::Fenced);
@@ -109,11 +153,13 @@ impl Etcd {
         Ok(request.answer(&*self.agreed.view)?)
     }
 
-    fn apply(&mut self, change: Change, now: Duration) -> Reply {
+    pub fn apply(&mut self, change: Change, now: Duration) -> Reply {
         let (index, mut out) = (self.store.point().index.next(), Output::default());
-        let payload = Payload::Command(Envelope::new((ME, 1, index.0), index.0, change).encode());
+        let payload = Payload::Command(Envelope::new((ME, 1, index.0), index.0, change.clone()).encode());
         let entries = vec![Entry { term: Term(1), index, payload }];
         self.store.work(Mono::ZERO, Job::Apply { boot: 1, entries }, &mut out);
+        while self.sweeps && self.store.idle(Mono::ZERO, &mut Output::default()) {}
+        self.log.push((change, self.revision()));
         self.agreed.view = Arc::new(self.store.view());
         if self.revision() as usize == self.versions.len() {
             self.versions.push(Version::newest(&self.agreed.view));

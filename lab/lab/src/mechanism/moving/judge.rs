@@ -31,6 +31,9 @@ pub const EQUAL_COPY: &str = "equal copy";
 pub const EQUAL_REPLICAS: &str = "equal replicas";
 pub const NO_INTERRUPTION: &str = "no interruption";
 pub const LIVENESS: &str = "liveness";
+pub const LAST_COPY: &str = "last copy";
+pub const TRUTH: &str = "true status";
+pub const ADVICE: &str = "sound advice";
 
 /// The most revisions that share a transaction on the way back.
 const GROUP_MAX: usize = 8;
@@ -63,6 +66,8 @@ pub struct Judge {
     shown_by_etcd: Revision,
     /// The revisions that Synod's leader has made in etcd.
     fed: BTreeSet<Revision>,
+    /// The revision of the last whole copy that Synod has to keep; 0 for none.
+    pub last_whole: Revision,
     /// Until when each lease must last.
     pub promises: BTreeMap<LeaseId, Duration>,
 }
@@ -78,6 +83,7 @@ impl Judge {
             claimed: BTreeSet::new(),
             fed: BTreeSet::new(),
             shown: 0,
+            last_whole: 0,
             shown_by_etcd: 0,
             promises: BTreeMap::new(),
         }
@@ -98,6 +104,11 @@ impl Judge {
 
     /// Takes the news of etcd if it leads, and checks the leases of the cluster that does.
     pub fn observe(&mut self, etcd: &Etcd, now: Duration) -> Verdict {
+        if etcd.is_replaced && self.etcd_leads() {
+            // The history stands still, so the copy can take nothing from the other one.
+            self.promises.clear();
+            return Ok(());
+        }
         while let Some(version) = etcd.versions.get(self.history.len()).filter(|_| self.etcd_leads()) {
             self.append(version.clone())?;
         }
@@ -120,6 +131,7 @@ impl Judge {
         self.replica.work(Mono::ZERO, job, &mut Output::default());
         self.view = Arc::new(self.replica.view());
         let (state, revision) = (self.state(), self.view.revision());
+        self.check_last_copy(&before, former, etcd)?;
         match (before.phase, state.phase) {
             (Phase::Switching | Phase::Copying | Phase::Stale, Phase::Leading) => self.check_switch(etcd)?,
             (Phase::Returning, Phase::Following) => {
@@ -138,7 +150,8 @@ impl Judge {
             }
             (_, Phase::Stale) => {
                 let reason = &state.refusal;
-                require!(etcd.compacted() > revision, EQUAL_COPY, "a sound copy is given up: {reason}");
+                let is_due = etcd.compacted() > revision || etcd.is_replaced;
+                require!(is_due, EQUAL_COPY, "a sound copy is given up: {reason}");
             }
             _ if revision == former || state.epoch != before.epoch => {}
             (_, Phase::Leading | Phase::Finished) => self.append(Version::newest(&self.view))?,
@@ -147,6 +160,31 @@ impl Judge {
                 require!(is_equal, EQUAL_COPY, "Synod has made its own revision {revision} while {phase}");
             }
         }
+        Ok(())
+    }
+
+    /// Judges what an entry has done to the last whole copy. `former` is the revision `before` it.
+    fn check_last_copy(&mut self, before: &MoveState, former: Revision, etcd: &Etcd) -> Verdict {
+        let state = self.state();
+        let revision = self.view.revision();
+        let parting = state.parting().unwrap_or_default();
+        require!(parting.is_empty() || etcd.is_replaced, TRUTH, "the status is wrong: {parting}");
+        if !state.phase.source_leads() {
+            return Ok(());
+        }
+        if !state.is_whole() {
+            let saved = state.saved_revision();
+            let must_be_kept = before.proofs.witnessed.is_some() && before.has_last_copy();
+            let is_kept = !must_be_kept || saved == Some(self.last_whole);
+            require!(is_kept, LAST_COPY, "the copy of revision {} is erased, and not saved", self.last_whole);
+            self.last_whole = saved.unwrap_or_default();
+            return Ok(());
+        }
+        if !before.is_whole() || etcd.is_replaced && revision != former {
+            let property = if etcd.is_replaced { LAST_COPY } else { EQUAL_COPY };
+            require!(self.has_keys(&self.view), property, "the copy has other keys at revision {revision}");
+        }
+        self.last_whole = revision;
         Ok(())
     }
 
@@ -236,13 +274,23 @@ impl Judge {
         let is_forced = self.state().forced_at.is_some();
         if is_forced || etcd.is_lost && !self.state().is_standby {
             let next = self.view.compacted();
+            require!(etcd.is_lost, ONE_LEADER, "Synod leads by force while the other cluster runs");
+            let has_keys =
+                keys(&self.version(own)?.view, KeyRange::all()) == keys(&self.view, KeyRange::all());
+            require!(has_keys, LAST_COPY, "Synod leads from revision {own} with other keys");
+            require!(
+                own >= self.last_whole,
+                LAST_COPY,
+                "Synod leads from {own}, and had {}",
+                self.last_whole
+            );
             require!(
                 is_forced || own >= shown,
                 ONE_HISTORY,
                 "Synod leads from revision {own}, and has shown {shown}"
             );
             require!(
-                !is_forced || next > theirs,
+                !is_forced || next > theirs || etcd.is_replaced,
                 ONE_HISTORY,
                 "a watch from the primary's revision {theirs} goes on"
             );

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::task::ready;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use synod_database::change::Change;
 use synod_database::moving::{
     self, Executed, Host, MoveConfig, MoveError, Progress, Source as _, SourceHash, Spool, front,
@@ -18,13 +19,15 @@ use synod_storage::mvcc::{KeyChange, LeaseId, Operation, StoreError};
 
 use super::connection::Connection;
 use super::history::{StoreView, hash};
+use super::saved_copy::Disk;
 use super::shared::{Process, Shared, Slot, Trouble};
 use super::tasks::unless;
 
 pub struct Member {
-    shared: Rc<Shared>,
+    pub shared: Rc<Shared>,
     process: Rc<Process>,
     connection: Connection,
+    disk: Disk,
 }
 
 fn failed(reply: &Reply) -> MoveError {
@@ -34,7 +37,8 @@ fn failed(reply: &Reply) -> MoveError {
 impl Member {
     pub fn new(shared: &Rc<Shared>, process: Rc<Process>) -> Member {
         let connection = Connection { shared: shared.clone(), node: process.node, is_for_leader: false };
-        Member { shared: shared.clone(), process, connection }
+        let disk = Disk { shared: shared.clone(), node: process.node };
+        Member { shared: shared.clone(), process, connection, disk }
     }
 
     /// Does work in the member's process, which may pause or end.
@@ -54,6 +58,10 @@ impl Member {
         let deposed =
             self.process.changed.until(|| (self.process.leads_in.get() != Some(term)).then_some(()));
         let _ = self.run(async { Ok(unless(deposed, moving::lead(&self)).await) }).await;
+    }
+
+    pub async fn tend_saved_copy(self) {
+        let _ = self.run(moving::tend_saved_copy(&self).map(Ok)).await;
     }
 
     pub async fn change(&self, operation: &Operation) -> Result<Executed, MoveError> {
@@ -104,6 +112,7 @@ impl Host for Member {
     type Reader = MemorySnapshot;
     type Source = Connection;
     type Spool = MemorySpool;
+    type SavedCopy = Disk;
 
     fn config(&self) -> MoveConfig {
         self.shared.config
@@ -178,6 +187,10 @@ impl Host for Member {
 
     fn spool(&self) -> Result<MemorySpool, MoveError> {
         Ok(MemorySpool::default())
+    }
+
+    fn saved_copy(&self) -> &Disk {
+        &self.disk
     }
 }
 

@@ -12,8 +12,13 @@
 //!
 //! # Faults
 //! Some faults of a plan bring one of etcd with them: an election, a member that crashes or lags, a
-//! cut between the clusters, or late and lost requests. After the first fault, further ones are
-//! aimed at the leader when it begins a step of the move. One run in six has no fault.
+//! cut between the clusters, watches that stall, or late and lost requests. After the first fault,
+//! further ones are aimed at the leader when it begins a step of the move. One run in six has no
+//! fault. In a third of the runs a snapshot takes seconds.
+//!
+//! The operator also makes mistakes. It starts the source on empty disks or on old ones, gives orders
+//! that do not fit the phase, and forces either cluster while the other one runs or only refuses the
+//! password. When the status advises a forced switch, it obeys.
 //!
 //! Under faults the way back may be lost: a late request or an expiry changes etcd, or Synod
 //! compacts what etcd still needs. A return must then be refused.
@@ -21,8 +26,11 @@
 //! # What is left out
 //! The model has one agreed state in Synod's own store, so it has neither etcd's consensus nor its
 //! hash. Diagrams do not show it. Runs have no users, no watches of clients, no quotas, no lost
-//! disks, no changes of members, and no etcd that is restored or replaced. The tasks of the move
-//! have exact clocks, and a request that feeds etcd arrives within the settling time or never.
+//! disks of Synod, and no changes of members. The tasks of the move have exact clocks, and a request
+//! that feeds etcd arrives within the settling time or never.
+//!
+//! A replaced source takes only puts until Synod has noticed it, unless it lacks a standby's witness.
+//! The answers to clients are not judged from the replacement until the forced switch.
 
 mod clients;
 mod connection;
@@ -32,6 +40,8 @@ mod judge;
 mod member;
 mod operator;
 mod plans;
+mod primary;
+mod saved_copy;
 mod shared;
 mod subject;
 mod tasks;
@@ -40,7 +50,8 @@ use synod_database::moving::MoveFlaw;
 use synod_sim::{Plan, Stream, Swarm};
 
 use self::judge::{
-    CURRENT_ANSWERS, EQUAL_COPY, EQUAL_REPLICAS, LEASES, LIVENESS, NO_INTERRUPTION, ONE_HISTORY, ONE_LEADER,
+    ADVICE, CURRENT_ANSWERS, EQUAL_COPY, EQUAL_REPLICAS, LAST_COPY, LEASES, LIVENESS, NO_INTERRUPTION,
+    ONE_HISTORY, ONE_LEADER, TRUTH,
 };
 use self::subject::MoveSubject;
 use crate::entry::{
@@ -63,6 +74,7 @@ static ABOUT: About = About {
         "late and lost requests between the clusters",
         "compactions that overtake the copy, and leases that end during a switch",
         "the loss of etcd, once the copy has been compared with it",
+        "a source that comes back empty or old, and the loss of a primary during a new copy",
     ],
     parameters: parameters![
         /// Nodes of Synod's cluster; a hunt draws 1, 3 or 5 if it is not set.
@@ -89,6 +101,14 @@ static ABOUT: About = About {
         /// After the faults all members serve, an etcd that leads has no fence, and one more switch
         /// or return succeeds unless the way back is lost.
         new(LIVENESS, OF_MOVE),
+        /// A copy takes nothing from a source with another history. A standby keeps its last whole
+        /// copy until it has the next, and a forced switch leads with exactly that.
+        new(LAST_COPY, OF_MOVE),
+        /// While the status shows no problem, requests succeed and the source has the same history.
+        /// It never reports another history wrongly.
+        new(TRUTH, OF_MOVE),
+        /// The forced switch that the status advises is not refused.
+        new(ADVICE, OF_MOVE),
     ],
     papers: &[OF_API],
     weaknesses: explained![
@@ -104,10 +124,21 @@ static ABOUT: About = About {
         Weakness::planted("return-without-renewals", &[LEASES]),
         /// A standby that is forced to lead goes on with the next revision.
         Weakness::planted("force-without-gap", &[ONE_HISTORY]),
+        /// A standby copies anew from any primary that has compacted beyond it.
+        Weakness::planted("ignores-witness", &[LAST_COPY]),
+        /// A standby begins a new copy without saving the old one.
+        Weakness::planted("erases-first", &[LAST_COPY]),
+        /// The status does not show that the source has another history.
+        Weakness::planted("hides-parting", &[TRUTH]),
+        /// A stale copy refuses the forced switch that its status advises.
+        Weakness::planted("stale-never-leads", &[ADVICE]),
+        /// A forced switch takes a refused login for a lost source.
+        Weakness::planted("forces-despite-login", &[ONE_LEADER]),
     ],
     must_exercise: &[
         "move.copies begun",
         "move.copies overtaken",
+        "move.copies fallen behind",
         "move.switches",
         "move.switches abandoned",
         "move.switches forced",
@@ -115,7 +146,13 @@ static ABOUT: About = About {
         "move.ways back lost",
         "move.finished",
         "move.calm runs",
+        "operator.advice followed",
+        "operator.forced switches refused",
+        "operator.forced returns refused",
+        "operator.healthy statuses judged",
+        "standby.requests for kept history",
         "standby.revisions fed",
+        "standby.saved copies read",
         "standby.changes refused by the primary",
         "client.changes passed on",
         "lease.renewals judged",
@@ -158,12 +195,17 @@ impl Mechanism for MoveMechanism {
             "trusts-late-answers" => Some(MoveFlaw::TrustsLateAnswers),
             "leases-before-fence" => Some(MoveFlaw::LeasesBeforeFence),
             "return-without-renewals" => Some(MoveFlaw::ReturnWithoutRenewals),
+            "ignores-witness" => Some(MoveFlaw::IgnoresWitness),
+            "erases-first" => Some(MoveFlaw::ErasesFirst),
+            "hides-parting" => Some(MoveFlaw::HidesParting),
+            "stale-never-leads" => Some(MoveFlaw::StaleNeverLeads),
+            "forces-despite-login" => Some(MoveFlaw::ForcesDespiteLogin),
             _ => None,
         });
         let lacks_gap = settings.weakness().is_some_and(|weakness| weakness.name == "force-without-gap");
         let is_standby = match settings.weakness() {
             _ if settings.is_given("standby") => settings.switch("standby"),
-            Some(_) => lacks_gap,
+            Some(_) => lacks_gap || matches!(flaw, Some(MoveFlaw::IgnoresWitness | MoveFlaw::ErasesFirst)),
             None => Stream::named(plan.workload, "standby").below(4) == 0,
         };
         MoveSubject::new(plan, flaw, is_standby, if lacks_gap { 0 } else { SKIPPED_REVISIONS })

@@ -3,9 +3,10 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use synod_database::move_state::Phase;
+use synod_database::move_state::{MoveState, Phase};
 use synod_database::moving::{MoveConfig, Progress};
 use synod_database::node::{Command, Reply};
 use synod_machine::{Mono, NodeId};
@@ -30,6 +31,8 @@ pub enum Trouble {
     Cut(NodeId),
     /// Many requests to etcd and answers are late or lost.
     Congestion,
+    /// etcd answers, but its watches send nothing, as during a large revision.
+    SlowWatches,
     /// A member of Synod reaches only etcd.
     Isolated(NodeId),
     /// The tasks of a member of Synod stand still.
@@ -67,11 +70,16 @@ pub struct Shared {
     pub config: MoveConfig,
     /// The longest usual delay on the way to etcd.
     pub latency: Duration,
+    /// The longest time that the leader needs for a page of a snapshot.
+    pub page_time: Duration,
+    /// Whether a primary has no room for compacted history.
+    pub is_short_of_room: bool,
     pub schedule: Schedule,
     pub draw: RefCell<Stream>,
     pub etcd: RefCell<Etcd>,
     pub etcd_changed: Signal,
     pub processes: RefCell<BTreeMap<NodeId, Rc<Process>>>,
+    pub saved_copies: RefCell<BTreeMap<NodeId, StoreView>>,
     pub weather: RefCell<Weather>,
     pub judge: RefCell<Judge>,
     pub violation: Cell<Option<Violation>>,
@@ -103,8 +111,13 @@ impl Shared {
         self.tally.borrow_mut().add(name);
     }
 
+    /// The state after all committed entries.
+    pub fn state(&self) -> Arc<MoveState> {
+        self.judge.borrow().state()
+    }
+
     pub fn phase(&self) -> Phase {
-        self.judge.borrow().state().phase
+        self.state().phase
     }
 
     /// Keeps the first violation.
@@ -133,6 +146,16 @@ impl Shared {
         self.weather.borrow().has_begun && !self.is_healed()
     }
 
+    /// Whether all faults and troubles have ended.
+    pub fn is_quiet(&self) -> bool {
+        self.is_healed() && self.weather.borrow().troubles.values().all(|end| *end <= self.now())
+    }
+
+    /// Whether the clients may see the source's other history, which no judge knows.
+    pub fn has_two_histories(&self) -> bool {
+        self.etcd.borrow().is_replaced && self.judge.borrow().etcd_leads()
+    }
+
     pub fn end_of(&self, trouble: Trouble) -> Duration {
         self.weather.borrow().troubles.get(&trouble).copied().unwrap_or_default()
     }
@@ -149,7 +172,14 @@ impl Shared {
     pub fn any_trouble(&self, node: NodeId) -> Trouble {
         use Trouble::*;
         let member = self.below(MEMBERS);
-        *self.draw.borrow_mut().pick(&[Election, Down(member), Behind(member), Cut(node), Congestion])
+        *self.draw.borrow_mut().pick(&[
+            Election,
+            Down(member),
+            Behind(member),
+            Cut(node),
+            Congestion,
+            SlowWatches,
+        ])
     }
 
     pub async fn suffer(&self, trouble: Trouble, time: Duration) {
@@ -157,6 +187,8 @@ impl Shared {
             return;
         }
         self.count("fault.added to the plan");
+        // Long enough for a copy to fall behind, or to be overtaken.
+        let time = if matches!(trouble, Trouble::SlowWatches | Trouble::Cut(_)) { time * 2 } else { time };
         self.weather.borrow_mut().troubles.insert(trouble, self.now() + time);
         if let Trouble::Behind(member) = trouble {
             self.at_etcd(|etcd, _| etcd.behind.insert(member, etcd.agreed.clone()));

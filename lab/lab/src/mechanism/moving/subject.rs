@@ -93,11 +93,14 @@ impl MoveSubject {
                 flaw,
             },
             latency: ms(*draw.pick(&[1, 5, 20])),
+            page_time: ms(*draw.pick(&[1, 1, 400])),
+            is_short_of_room: draw.below(3) > 0,
             schedule: Default::default(),
             draw: draw.into(),
-            etcd: Etcd::new().into(),
+            etcd: Etcd::new(is_standby).into(),
             etcd_changed: Default::default(),
             processes: Default::default(),
+            saved_copies: Default::default(),
             weather: Default::default(),
             judge: judge.into(),
             violation: None.into(),
@@ -156,6 +159,7 @@ impl MoveSubject {
         let state = judge.state();
         if (state.epoch, state.order) != (before.epoch, before.order) {
             shared.count(match (before.phase, state.phase) {
+                (Phase::Following, Phase::Copying) => "move.copies fallen behind",
                 (_, Phase::Copying) => "move.copies begun",
                 (_, Phase::Stale) => "move.copies overtaken",
                 (_, Phase::Finished) => "move.finished",
@@ -196,6 +200,7 @@ async fn expire_leases(shared: Rc<Shared>) {
         shared.schedule.sleep(EXPIRY_EVERY).await;
         if shared.etcd_has_leader() {
             shared.at_etcd(Etcd::expire);
+            shared.at_etcd(|etcd, now| etcd.review_holds(shared.is_short_of_room, now));
         }
     }
 }
@@ -214,7 +219,11 @@ impl Subject for MoveSubject {
         let (leads_in, current_at, commands, has_ended, changed) = Default::default();
         let applied = applied_by(&replica).into();
         let process = Process { node, applied, leads_in, current_at, commands, has_ended, changed };
-        self.shared.processes.borrow_mut().insert(node, Rc::new(process));
+        let process = Rc::new(process);
+        if self.shared.config.is_standby {
+            self.shared.schedule.spawn(Member::new(&self.shared, process.clone()).tend_saved_copy());
+        }
+        self.shared.processes.borrow_mut().insert(node, process);
         let state = replica.start_state().expect(IN_MEMORY);
         (Node::new(NodeConfig::new(node, self.group.clone()), state), replica)
     }
@@ -319,7 +328,9 @@ impl Subject for MoveSubject {
         }
         let is_current = |it: &Self::Worker| it.point().index.0 == judge.view.applied_index();
         self.operator.obstacle.borrow().is_none()
-            && !(judge.etcd_leads() && self.shared.etcd.borrow().is_fenced())
+            && !(judge.etcd_leads()
+                && self.shared.etcd.borrow().is_fenced()
+                && !self.shared.has_two_histories())
             && survivors.iter().all(|node| view.worker(*node).is_some_and(is_current))
     }
 

@@ -1,4 +1,9 @@
 //! The operator: it gives orders during the faults, and afterwards checks that the move can go on.
+//! It also makes mistakes, and does what the status advises.
+
+mod losses;
+mod mistakes;
+mod status;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -25,9 +30,14 @@ pub struct Operator {
 impl Operator {
     pub async fn run(self: Rc<Self>) {
         let (shared, unit) = (&self.shared, self.shared.config.unit);
-        while !shared.is_healed() {
-            shared.rest(unit * 6).await;
+        while !shared.is_healed() && !shared.has_two_histories() {
+            self.idle().await;
             self.act().await;
+        }
+        if shared.has_two_histories() {
+            // The copy was lost in a crash, so the advice is to begin again.
+            shared.count("move.given up");
+            return drop(self.obstacle.take());
         }
         let (mut client, handovers) = (Client::new(shared, 0), shared.judge.borrow().state().handovers);
         while let Err(error) = self.conclude(&mut client, handovers).await {
@@ -39,8 +49,23 @@ impl Operator {
 
     async fn act(&self) {
         let shared = &self.shared;
+        let is_unlucky = |cases| shared.is_rough() && shared.one_in(cases);
         let to = match shared.phase().at_rest() {
-            Phase::Following if shared.is_rough() && shared.one_in(12) => return self.lose_etcd().await,
+            phase
+                if self.may_lose_history() && is_unlucky(if phase == Phase::Following { 12 } else { 5 }) =>
+            {
+                return self.lose_history().await;
+            }
+            Phase::Following if is_unlucky(12) => return self.lose_source().await,
+            Phase::Following if is_unlucky(if shared.config.is_standby { 2 } else { 8 }) => {
+                return self.suffer_outage().await;
+            }
+            // A new copy is about to begin, and the loss is worse then.
+            Phase::Stale if shared.config.is_standby && !shared.one_in(4) => return,
+            _ if shared.state().may_lead_while_stale() && is_unlucky(2) => return self.lose_source().await,
+            _ if is_unlucky(12) => {
+                *shared.draw.borrow_mut().pick(&[Phase::Leading, Phase::Following, Phase::Finished])
+            }
             Phase::Following => Phase::Leading,
             Phase::Leading if shared.one_in(8) => Phase::Finished,
             Phase::Leading => Phase::Following,
@@ -59,23 +84,26 @@ impl Operator {
     }
 
     async fn order(&self, to: Phase) -> Result<(), MoveError> {
-        let process = self.shared.any_process().ok_or(MoveError::NotSent("no member runs".to_owned()))?;
-        let (member, is_forced) = (Member::new(&self.shared, process), self.shared.etcd.borrow().is_lost);
+        let member = self.any_member()?;
+        let is_forced = self.shared.etcd.borrow().is_lost;
         member.run(orders::order(&member, Order { to, is_forced, ignores_clients: false })).await
     }
 
-    /// Forces a switch. If the copy is not fit for that, etcd has to be repaired.
-    async fn lose_etcd(&self) {
+    fn any_member(&self) -> Result<Member, MoveError> {
+        let process = self.shared.any_process().ok_or(MoveError::NotSent("no member runs".to_owned()))?;
+        Ok(Member::new(&self.shared, process))
+    }
+
+    /// Waits for a while, or until a new copy has begun to replace a saved one.
+    async fn idle(&self) {
         let shared = &self.shared;
-        shared.at_etcd(|etcd, _| etcd.is_lost = true);
-        while shared.judge.borrow().etcd_leads() {
-            shared.rest(shared.config.unit).await;
-            let is_refused = matches!(self.order(Phase::Leading).await, Err(MoveError::Obstacle(_)));
-            if is_refused && shared.judge.borrow().state().equal.is_none() {
-                return shared.at_etcd(|etcd, _| etcd.is_lost = false);
+        let until = shared.now() + shared.up_to(shared.config.unit * 6);
+        loop {
+            shared.rest(shared.config.unit / 2).await;
+            if shared.now() >= until || shared.state().saved_revision().is_some() {
+                return;
             }
         }
-        shared.count("move.switches forced");
     }
 
     /// A new copy waits for a compaction.
@@ -89,12 +117,20 @@ impl Operator {
     /// Succeeds if all members serve, and there was one more handover or a reason against it.
     async fn conclude(&self, client: &mut Client, handovers: u32) -> Result<(), MoveError> {
         let shared = &self.shared;
-        let processes = shared.processes.borrow().clone();
-        for process in processes.into_values() {
-            client.probe(&Member::new(shared, process)).await?;
-        }
         self.compact_if_stale();
-        let state = shared.judge.borrow().state();
+        if shared.judge.borrow().etcd_leads() {
+            self.await_health(client).await?;
+        } else {
+            self.probe_all(client).await?;
+        }
+        let state = shared.state();
+        if shared.is_quiet() && state.order.is_none() && !shared.etcd.borrow().is_lost && shared.one_in(3) {
+            match state.phase {
+                Phase::Following => self.force_beside_source().await?,
+                Phase::Leading | Phase::Finished if state.is_standby => self.overrule_standby().await?,
+                _ => {}
+            }
+        }
         if state.phase == Phase::Finished || state.handovers > handovers {
             return Ok(());
         }

@@ -1,0 +1,105 @@
+//! Keeps a standby able to lead while it copies its primary anew.
+//!
+//! A new copy empties the store, and the primary may be lost before its base is complete. So each
+//! member saves the stale copy on its own disk, and the leader begins only when it has done so. A
+//! forced switch then *reverts*: the member that gets the order sends its saved copy through the log,
+//! as the base of a further copy. One entry completes that base and lets the cluster lead, so the old
+//! keys never pass for those of the primary's later revision.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::FutureExt as _;
+
+use super::host::{Changes as _, Host, MoveError, MoveFlaw, Progress, SavedCopy as _, race};
+use super::leader::Leader;
+use super::upkeep::lease_steps;
+use crate::move_state::{MoveState, Phase, Step};
+
+/// The units of time without a new page after which an import counts as interrupted.
+const IMPORT_SILENCE_UNITS: u32 = 5;
+
+/// Whether the store has a whole copy that a new one is going to replace.
+fn is_worth_saving(state: &MoveState) -> bool {
+    state.is_standby && state.phase == Phase::Stale && state.is_whole()
+}
+
+/// Saves each stale copy, and discards it when the store has a later whole state. Every member of a
+/// standby runs this.
+pub async fn tend_saved_copy(host: &impl Host) {
+    let saved = host.saved_copy();
+    let lacks = |it: &Progress| is_worth_saving(&it.state) && saved.revision() < Some(it.revision);
+    let is_spare = |it: &Progress| it.state.is_whole() && saved.revision().is_some_and(|at| at < it.revision);
+    loop {
+        let own = host.until(|it| lacks(it) || is_spare(it)).await;
+        let result = if lacks(&own) { save(host).await } else { saved.discard(own.revision) };
+        if result.is_err() {
+            // The leader reports its own failure, and needs no other member's copy.
+            host.sleep(host.config().unit * 10).await;
+        }
+    }
+}
+
+async fn save(host: &impl Host) -> Result<(), MoveError> {
+    let view = host.view()?;
+    if !is_worth_saving(&MoveState::of(&view)?) {
+        return Err(MoveError::Outdated);
+    }
+    host.saved_copy().save(view).await
+}
+
+impl<H: Host> Leader<'_, H> {
+    /// Saves the whole copy of a standby, before a new one replaces it.
+    pub async fn save_copy(&self) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        // Without a witness, this is a first copy beside a member of 0.1.4.
+        if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
+            return Ok(());
+        }
+        if is_worth_saving(&own.state) {
+            save(self.host).await?;
+            self.commit(&[Step::Saved(own.revision)]).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the cluster lead with this member's saved copy. Fails as outdated if the new copy is
+    /// still growing, since that needs no primary and is the better one.
+    pub async fn revert(mut self) -> Result<(), MoveError> {
+        let host = self.host;
+        let Progress { state, compacted, .. } = self.progress()?;
+        let has_grown =
+            host.until(|it| it.state.next_page != state.next_page || it.state.stage != state.stage);
+        let is_silent = host.sleep(host.config().unit * IMPORT_SILENCE_UNITS);
+        if race(has_grown.map(|_| true), is_silent.map(|()| false)).await {
+            return Err(MoveError::Outdated);
+        }
+        let revision = self.check_saved_copy()?;
+        let mut snapshot = host.saved_copy().read().await?;
+        let users = std::mem::take(&mut snapshot.users);
+        let MoveState { id, cluster_id, term, is_standby, .. } = *state;
+        self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
+        self.stage += 1;
+        self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
+        let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
+        let mut page = 0;
+        while let changes = snapshot.history.next().await?
+            && !changes.is_empty()
+        {
+            self.add_base(page, changes, &mut leases).await?;
+            page += 1;
+        }
+        self.commit(&[Step::Revert { page, revision, skipped: host.config().skipped_revisions }]).await
+    }
+
+    /// The revision of the cluster's last whole copy. Fails unless this member has saved that.
+    pub fn check_saved_copy(&self) -> Result<i64, MoveError> {
+        let revision = self.progress()?.state.saved_revision().ok_or(MoveError::Outdated)?;
+        if self.host.saved_copy().revision() != Some(revision) {
+            return Err(MoveError::Obstacle(format!(
+                "the new copy is not complete, and this member has not saved the one of revision {revision}. \
+                 Give the order to each of the other members: the one that led at that time has it"
+            )));
+        }
+        Ok(revision)
+    }
+}

@@ -1,0 +1,102 @@
+//! What a primary keeps for its standby.
+
+use super::super::host::Asked;
+use super::*;
+use crate::codec::Codec as _;
+
+const STANDBY: u32 = 7;
+
+impl Member {
+    fn with_revisions(last: Revision) -> Member {
+        let primary = Member::new();
+        for revision in 2..=last {
+            let put =
+                PutRequest { key: "k".into(), value: revision.to_string().into(), ..PutRequest::default() };
+            primary.apply(Change::Store(Operation::Put(put)));
+        }
+        primary
+    }
+
+    fn ask(&self, steps: &[Step]) -> Asked {
+        let steps = steps.iter().map(Step::to_bytes).collect();
+        let request = Exchange { id: STANDBY, steps, ..Exchange::default() };
+        request
+            .receive(&*self.view().unwrap(), |changes| self.propose(changes))
+            .now_or_never()
+            .unwrap()
+            .unwrap();
+        request.answer(&*self.view().unwrap()).unwrap().asked
+    }
+
+    fn offer(&self, revision: Revision, least: Option<Revision>) -> Option<Revision> {
+        self.ask(&[Step::Witness { revision, least, holds_history: true }]).witness
+    }
+
+    /// The revisions from `from` on, after the sweep has done what it may.
+    fn kept_from(&self, from: Revision) -> Option<Vec<Revision>> {
+        while self.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
+        let changes = self.ask(&[Step::AskHistory(from)]).history?;
+        Some(changes.iter().map(|change| change.kv.mod_revision).collect())
+    }
+}
+
+// Guarantee (cluster): A standby leaves no witness in a primary that has lost the last one.
+#[test]
+fn a_witness_grows_only_in_its_own_history() {
+    let primary = Member::with_revisions(9);
+    assert_eq!(primary.offer(5, Some(3)), None);
+    assert_eq!(primary.offer(3, None), Some(3));
+    assert_eq!(primary.offer(6, Some(4)), Some(3));
+    assert_eq!(primary.offer(10, Some(3)), Some(3));
+    assert_eq!(primary.offer(6, Some(3)), Some(6));
+    assert_eq!(primary.offer(5, Some(3)), Some(6));
+}
+
+#[test]
+fn an_idle_standby_adds_no_entry_and_gets_an_answer_that_older_programs_read() {
+    let primary = Member::with_revisions(3);
+    primary.offer(3, None);
+    let index = primary.replica.borrow().point().index;
+    assert_eq!(primary.offer(3, Some(3)), Some(3));
+    assert_eq!(primary.ask(&[Step::AskWitness]).witness, Some(3));
+    assert_eq!(primary.ask(&[]), Asked::default());
+    assert_eq!(primary.replica.borrow().point().index, index);
+}
+
+// Guarantee (cluster): A primary keeps the compacted history that its standby lacks, until the hold
+// lapses.
+#[test]
+fn compacted_history_waits_for_a_standby() {
+    let primary = Member::with_revisions(9);
+    primary.offer(5, None);
+    primary.apply(Change::Store(Operation::Compact { revision: 9 }));
+    assert_eq!(primary.kept_from(4), None);
+    assert_eq!(primary.kept_from(5), Some(vec![5, 6, 7, 8, 9]));
+
+    let holds = Hold::all(&*primary.view().unwrap()).unwrap();
+    assert_eq!(holds, [Hold { standby: STANDBY, revision: 5 }]);
+    primary.apply(holds[0].lapse());
+    assert_eq!(primary.kept_from(5), None);
+    assert_eq!(primary.ask(&[Step::AskWitness]).witness, Some(5));
+}
+
+#[test]
+fn a_hold_lapses_before_the_store_is_full() {
+    let lapses = |size_bytes, quota_bytes, hours: u64| {
+        let room = Room { size_bytes, quota_bytes, is_short: false };
+        Hold::reason_to_lapse(&Default::default(), room, Duration::from_secs(hours * 3_600)).is_some()
+    };
+    assert!(!lapses(750, 1_000, 6) && !lapses(9_000, 0, 0));
+    assert!(lapses(751, 1_000, 0) && lapses(0, 1_000, 7));
+}
+
+#[test]
+fn a_fence_by_hand_stops_changes_until_a_forced_return() {
+    let primary = Member::with_revisions(2);
+    assert_eq!(primary.run(pin!(orders::fence(&primary))), Some(Ok(())));
+    assert!(!primary.progress().state.takes_changes());
+
+    let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
+    assert_eq!(primary.run(pin!(orders::order(&primary, back))), Some(Ok(())));
+    assert!(primary.progress().state.takes_changes());
+}
