@@ -6,12 +6,15 @@
 //!
 //! The marks are in numbered pages among the store's metadata, so that a new one rewrites little.
 
+mod setbacks;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
 use synod_storage::mvcc::{Revision, Store, StoreError, View};
 
+pub use self::setbacks::Setback;
 use crate::codec::{Codec, decode_stored, record};
 
 /// The time between two marks of a busy cluster.
@@ -46,7 +49,8 @@ fn decoded<T: Codec + Default>(stored: Option<Bytes>) -> Result<T, StoreError> {
 }
 
 /// Adds a mark, unless its revision has one. Times never go back: after a small step of the clock
-/// the mark gets the last one's time. After a large step, the marks from the future are dropped.
+/// the mark gets the last one's time. After a large step, the marks from the future are dropped,
+/// and a [`Setback`] stays in their place.
 pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), StoreError> {
     let page = |store: &Store<K>, number| decoded::<Vec<Mark>>(store.meta(&page_name(number))?);
     let (mut first, mut end): (u64, u64) = decoded(store.meta(META_TIMES)?)?;
@@ -54,16 +58,26 @@ pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), Sto
     if marks.last().is_some_and(|last| last.revision >= mark.revision) {
         return Ok(());
     }
-    while marks.pop_if(|last| last.millis > mark.millis.saturating_add(SKEW_MILLIS_MAX)).is_some() {
+    let last_dropped_millis = marks.last().map_or(0, |last| last.millis);
+    let mut first_dropped_millis = None;
+    while let Some(dropped) = marks.pop_if(|last| last.millis > mark.millis.saturating_add(SKEW_MILLIS_MAX)) {
+        first_dropped_millis = Some(dropped.millis);
         if marks.is_empty() {
             end -= 1;
             store.set_meta(&page_name(end), None);
             marks = if first < end { page(store, end - 1)? } else { Vec::new() };
         }
     }
+    if let Some(first_dropped_millis) = first_dropped_millis {
+        let Mark { millis, revision } = mark;
+        let kept_revision = marks.last().map_or(0, |last| last.revision);
+        Setback { first_dropped_millis, last_dropped_millis, millis, kept_revision, revision }
+            .add_to(store)?;
+    }
     mark.millis = mark.millis.max(marks.last().map_or(0, |last| last.millis));
     if marks.len() % PAGE_MARKS == 0 {
-        (marks, end) = (Vec::new(), end + 1);
+        marks = Vec::new();
+        end += 1;
         let compacted = store.compacted();
         while end - first > PAGES_MAX
             || end - first > PAGES_MIN && page(store, first)?.iter().all(|it| it.revision < compacted)
@@ -83,7 +97,19 @@ pub(crate) fn clear<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     let (first, end): (u64, u64) = decoded(store.meta(META_TIMES)?)?;
     (first..end).for_each(|number| store.set_meta(&page_name(number), None));
     store.set_meta(META_TIMES, None);
+    setbacks::clear(store);
     Ok(())
+}
+
+/// The step of a clock that leaves the revision of a time in doubt. `now` is the present time.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn doubt<S: Reader>(view: &View<S>, millis: u64, now: u64) -> Result<Option<Setback>, StoreError> {
+    let (Some(early), _) = split(view, |mark| mark.millis <= millis, 0)? else { return Ok(None) };
+    let all = Setback::all(view)?.into_iter();
+    // The advice names a time before the step, which must be before all steps that are in the way.
+    Ok(all.filter(|it| it.puts_in_doubt(millis, early.millis, now)).min_by_key(|it| it.millis))
 }
 
 /// The last mark that `is_early`, and up to `count` marks after it.
@@ -100,7 +126,11 @@ pub fn split<S: Reader>(
     let mut high = end;
     while high - low > 1 {
         let middle = low.midpoint(high);
-        *if page(middle)?.first().is_some_and(&is_early) { &mut low } else { &mut high } = middle;
+        if page(middle)?.first().is_some_and(&is_early) {
+            low = middle;
+        } else {
+            high = middle;
+        }
     }
     let mut later = page(low)?;
     let early = later.drain(..later.partition_point(&is_early)).next_back();
@@ -155,6 +185,52 @@ mod tests {
             let expected = (early.last().copied(), later.iter().take(70).copied().collect());
             prop_assert_eq!(split(&store.view(), |it| it.millis <= asked, 70).unwrap(), expected);
         }
+    }
+
+    /// The revision for each second, after a mark in each of the seconds `marked`.
+    fn revisions<const N: usize>(
+        marked: impl IntoIterator<Item = u64>,
+        now: u64,
+        asked: [u64; N],
+    ) -> [Option<Revision>; N] {
+        let view = store_of(marked.into_iter().map(|second| second * 1_000)).view();
+        asked.map(|second| {
+            let (early, _) = split(&view, |mark| mark.millis <= second * 1_000, 0).unwrap();
+            let doubt = doubt(&view, second * 1_000, now * 1_000).unwrap();
+            early.filter(|_| doubt.is_none()).map(|mark| mark.revision)
+        })
+    }
+
+    // Guarantee (recovery): After the leader's clock has gone back by more than a minute, the
+    // cluster refuses a time that has occurred twice, or that the clock may have left out.
+    #[test]
+    fn a_step_back_of_the_clock_brings_no_later_changes() {
+        // Second `n` has revision `n + 2`, but from 1,000 to 1,009 the clock is 800 s behind.
+        let brief = (0..1_000).chain(200..210).chain(1_010..1_100);
+        let found = revisions(brief, 1_100, [150, 230, 600, 1_005, 1_050]);
+        assert_eq!(found, [Some(152), None, None, None, Some(1_052)]);
+
+        let lasting = (0..1_000).chain(200..400);
+        assert_eq!(revisions(lasting, 400, [150, 300]), [Some(152), None]);
+
+        let sparse = [0, 3_500, 1_000, 3_700];
+        assert_eq!(revisions(sparse, 3_800, [500, 2_000, 3_600, 3_750]), [Some(2), None, None, Some(5)]);
+    }
+
+    #[test]
+    fn a_clock_that_was_far_ahead_blocks_no_time() {
+        let marked = (0..100).chain(30_000_100..30_000_103).chain(103..300);
+        assert_eq!(revisions(marked, 300, [50, 200, 300]), [Some(52), Some(202), Some(301)]);
+    }
+
+    #[test]
+    fn the_revisions_of_dropped_marks_have_no_time() {
+        let mut store = store_of([0, 500_000, 501_000, 100_000, 101_000]);
+        let setbacks = Setback::all(&store.view()).unwrap();
+        assert_eq!(Vec::from_iter((1..8).filter(|revision| setbacks[0].hides(*revision))), [3, 4, 5]);
+        clear(&mut store).unwrap();
+        store.flush().unwrap();
+        assert_eq!(Setback::all(&store.view()).unwrap(), []);
     }
 
     #[test]

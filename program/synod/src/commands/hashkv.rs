@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use synod_cli_support::progress::show_time;
 use synod_cli_support::{Exit, Failure};
-use synod_client::moment::{Moment, format_time};
+use synod_client::moment::{Moment, format_time, now_millis};
 use synod_ctl::Context;
 use synod_ctl::snapshot::{FileHash, print_hash};
 use synod_database::query::fold_hash;
@@ -64,6 +64,9 @@ fn hash(path: &Path, &Arguments { rev, etcd, .. }: &Arguments) -> Result<FileHas
 }
 
 fn revision_at(copy: &Rehearsal, millis: u64) -> Result<i64, Box<dyn Error>> {
+    if let Some(setback) = times::doubt(&copy.view(), millis, now_millis())? {
+        return Err(setback.to_string().into());
+    }
     let (early, later) = times::split(&copy.view(), |mark| mark.millis <= millis, 1)?;
     match (early, later.first()) {
         (Some(mark), _) => Ok(mark.revision),

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 use synod_database::change::Change;
 use synod_database::node::Command;
-use synod_database::times::{self, Mark};
+use synod_database::times::{self, Mark, Setback};
 use synod_storage::mvcc::StoreError;
 
 use super::MemberHandle;
@@ -25,8 +25,16 @@ impl BackupApi for MemberHandle {
         async move {
             let view = self.view(Consistency::Linearizable).await?;
             let is_early = |mark: &Mark| mark.millis <= asked.millis && mark.revision < asked.revision;
-            let (early, late) = times::split(&*view, is_early, 1)?;
+            let (mut early, late) = times::split(&*view, is_early, 1)?;
             let now = Mark { millis: unix_millis(), revision: view.revision() };
+            if asked.millis == u64::MAX {
+                // Without an early mark, the client takes the time of the revision for unknown.
+                if Setback::all(&*view)?.iter().any(|setback| setback.hides(asked.revision)) {
+                    early = None;
+                }
+            } else if let Some(setback) = times::doubt(&*view, asked.millis, now.millis)? {
+                return Err(RequestError::Refused(setback.to_string()));
+            }
             let [early, late, now] = [early, late.first().copied(), Some(now)]
                 .map(|mark| mark.map(|Mark { millis, revision }| pb::Mark { millis, revision }));
             Ok(TimeResponse { early, late, now })
