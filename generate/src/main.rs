@@ -31,7 +31,7 @@ const SOURCES: &[&str] = &[
 ];
 /// The methods that came after the release of their service. Programs implement its trait without
 /// them, so they have a default body and no type of their own.
-const ADDED_LATER: &[&str] = &["RangeStream", "Sample", "Auto", "Abandon", "Intents", "Intend"];
+const ADDED_LATER: &[&str] = &["RangeStream", "Sample", "Auto", "Abandon", "Intents", "Intend", "Writers"];
 /// The messages of `rpc.proto` that have got fields since their release. Each is generated as a
 /// struct that can grow, with `Full` before its name. So are the stubs of a service that returns
 /// one. The module `released` has the old forms, in a file with the service's name.

@@ -74,6 +74,9 @@ pub struct FullSummaryResponse {
     /// Its name. A list lacks that until the member has applied the entry with it.
     #[prost(string, tag = "1025")]
     pub name: String,
+    /// The last reports of the backups' writers, without the texts of their errors.
+    #[prost(message, repeated, tag = "1040")]
+    pub backup_writers: Vec<crate::backup::Writer>,
 }
 
 /// The last entry of a member's log, which need not be committed.
@@ -100,6 +103,10 @@ pub const SCRUBBING: &str = "synod: the only voter is reading its store for dama
 /// A continuous backup that is older than this is in trouble.
 #[doc(hidden)]
 pub const BACKUP_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// The writer of a backup counts as dead if it has not reported for longer than this.
+#[doc(hidden)]
+pub const WRITER_SILENCE_MAX: std::time::Duration = std::time::Duration::from_secs(180);
 
 /// A member's view of the replicas of a divided keyspace, and of the planner.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

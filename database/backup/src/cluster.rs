@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_api::backup::{FrameRequest, RecordsRequest, TimeRequest};
+use synod_api::backup::{FrameRequest, RecordsRequest, TimeRequest, Writer, WritersRequest};
 use synod_cli_support::Failure;
 use synod_client::moment::is_unknown_service;
 use synod_client::{self as client, Channel, Client, Repeat, call};
@@ -46,6 +46,17 @@ pub async fn records(client: &Client, change: Option<RecordChange>) -> Result<Ve
     let request = RecordsRequest { change: change.map(|it| it.to_bytes()).unwrap_or_default() };
     let answer = call!(client, Allowed, backup.records(request)).await.map_err(explained)?;
     Ok(decoded::<Vec<Record>>(answer.records)?.into_iter().zip(answer.age_seconds).collect())
+}
+
+/// The last reports of the writers. A member of an earlier version has none.
+pub async fn writers(client: &Client) -> Result<Vec<Writer>, Failure> {
+    let ask = async |channel| match client::backup(channel).writers(WritersRequest {}).await {
+        Err(status) if status.code() == tonic::Code::Unimplemented => {
+            Ok(tonic::Response::new(Default::default()))
+        }
+        answer => answer,
+    };
+    Ok(client.call(Repeat::Allowed, ask).await?.writers)
 }
 
 pub struct Times {

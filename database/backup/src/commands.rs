@@ -3,20 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use synod_api::summary::BACKUP_AGE_MAX;
-use synod_cli_support::{Exit, Failure, log, printable};
-use synod_client::Client;
+use synod_cli_support::{Exit, Failure, log};
 use synod_client::moment::exact_time;
 use synod_ctl::cli::example;
 use synod_ctl::{Context, block_on};
-use synod_database::backup::{Record, RecordChange};
 
 use crate::archive::Archive;
 use crate::catalogue::{Chain, File, Line, Note};
 use crate::output::print;
 use crate::overview::{bytes_of, describe};
 use crate::restore::selection::{Selection, newest};
-use crate::{cluster, removal, verify, writer};
+use crate::{removal, status, verify, writer};
 
 const RUN_EXAMPLES: &str = "\
 Examples:
@@ -59,7 +56,7 @@ pub enum Command {
     /// Delete a line of history that has ended
     #[command(before_help = example("backup remove s3://backups/prod --line 1"))]
     Remove(removal::Arguments),
-    /// Show the backups that a cluster knows, and their ages
+    /// Show the backups that a cluster knows, and the state of their writers
     #[command(before_help = example("backup status"))]
     Status,
     /// Tell a cluster that a backup has ended for good. Its files stay
@@ -88,8 +85,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         Command::Verify(arguments) => verify::run(arguments, is_json),
         Command::Snapshot { target } => ask_for_snapshot(target, is_json),
         Command::Remove(arguments) => removal::run(arguments, is_json),
-        Command::Status => block_on(status(&context.client()?, None, is_json)),
-        Command::Forget { target } => block_on(status(&context.client()?, Some(target), is_json)),
+        Command::Status => block_on(status::run(&context.client()?, None, is_json)),
+        Command::Forget { target } => block_on(status::run(&context.client()?, Some(target), is_json)),
     }
 }
 
@@ -143,48 +140,4 @@ fn line_json(line: &Line) -> Value {
         "verified": line.verified.last().copied().map(exact_time),
         "ranges": Vec::from_iter(line.ranges().into_iter().map(range)),
     })
-}
-
-/// Shows the cluster's backups, after it has forgotten one.
-async fn status(client: &Client, forgotten: Option<&str>, is_json: bool) -> Result<Exit, Failure> {
-    let mut records = cluster::records(client, None).await?;
-    if let Some(name) = forgotten {
-        let Some((record, _)) = records.iter().find(|(it, _)| it.target == name.trim_end_matches('/')) else {
-            return Err(Failure::usage(format!(
-                "{name}: expected a target that `synod backup status` shows"
-            )));
-        };
-        records = cluster::records(client, Some(RecordChange::Forget(record.line))).await?;
-    }
-    let inherited = records.extract_if(.., |(record, _)| record.is_inherited());
-    let mut inherited = Vec::from_iter(inherited.map(|(record, _)| record.target));
-    // A restored cluster may well have moved on to another target.
-    if !records.is_empty() {
-        inherited.clear();
-    }
-    let missing = |target: &String| {
-        format!(
-            "The cluster was restored from one with a backup in {}, and has none of its own. Start \
-             `synod backup run`, or end it with `synod backup forget`.\n",
-            printable(target)
-        )
-    };
-    let json = |(it, age): &(Record, f64)| json!({ "target": it.target, "revision": it.saved, "age_seconds": age, "has_snapshot": it.has_snapshot });
-    let line = |(Record { target, saved, has_snapshot, .. }, age): &(Record, f64)| match has_snapshot {
-        true => format!("{} has revision {saved}, and is {age:.1} s old.\n", printable(target)),
-        false => format!("{} has been waiting for a snapshot for {age:.0} s.\n", printable(target)),
-    };
-    print(&match records.is_empty() {
-        _ if is_json => format!(
-            "{}\n",
-            json!({ "backups": Vec::from_iter(records.iter().map(json)), "inherited": inherited })
-        ),
-        true if !inherited.is_empty() => inherited.iter().map(missing).collect(),
-        true => "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned(),
-        false => records.iter().map(line).collect(),
-    })?;
-    let is_current =
-        |(record, age): &(Record, f64)| record.has_snapshot && *age <= BACKUP_AGE_MAX.as_secs_f64();
-    let is_fine = forgotten.is_some() || !records.is_empty() && records.iter().all(is_current);
-    Ok(if is_fine { Exit::Fine } else { Exit::Bad })
 }

@@ -5,21 +5,12 @@ use std::io::{self, Write as _};
 use std::time::Duration;
 
 use synod_cli_support::Failure;
-use synod_client::moment::{format_time, now_millis};
-use synod_client::words::{self, counted};
+use synod_client::moment::{format_time, now_millis, period_words};
 
 /// Writes at once, because a question or long work may follow.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     Ok(out.write_all(text.as_bytes()).and_then(|()| out.flush())?)
-}
-
-/// A period in the largest unit that suits it.
-pub fn period_words(period: Duration) -> String {
-    match period.as_secs() {
-        seconds @ ..172_800 => words::time(seconds),
-        seconds => counted((seconds / 86_400) as usize, "day"),
-    }
 }
 
 /// A time, and how long ago it was by this machine's clock.

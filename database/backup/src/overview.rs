@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use synod_client::moment::format_time;
+use synod_client::moment::{format_time, period_words};
 use synod_client::words::{counted, size};
 
 use crate::catalogue::{File, Line, Note};
-use crate::output::period_words;
 
 pub fn bytes_of(files: &[File]) -> u64 {
     files.iter().map(|file| file.bytes).sum()

@@ -12,6 +12,7 @@
 //! The generated stubs do the rest. The client keeps the user's token and no background
 //! connections, since a process lives for one command only.
 
+pub mod backups;
 mod clock;
 mod coalescing;
 mod connection;

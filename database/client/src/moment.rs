@@ -9,10 +9,13 @@ use synod_api::backup::{Mark, TimeRequest, TimeResponse};
 use synod_cli_support::go_syntax::duration;
 use synod_cli_support::{Failure, note};
 
+use crate::words::{self, counted};
 use crate::{Client, call};
 
 const EXPECTED: &str = "expected a revision, or a time such as '5 min ago', '10:41', '2027-01-10 10:41:07' \
     (both in UTC), '2027-01-10 11:41+01:00' or @1799577667";
+/// The words in the error for a time before the cluster's first mark.
+pub const TOO_EARLY: &str = "is too early";
 /// A time may be this far ahead of a member's clock.
 const SKEW_MILLIS_MAX: u64 = 2_000;
 
@@ -69,7 +72,7 @@ pub async fn mark_at(client: &Client, millis: u64) -> Result<Mark, Failure> {
         }
         (Some(mark), _) => return Ok(mark),
         (None, Some(first)) => {
-            format!("{asked} is too early: the cluster knows the times since {}", format_time(first.millis))
+            format!("{asked} {TOO_EARLY}: the cluster knows the times since {}", format_time(first.millis))
         }
         (None, None) => "the cluster records no times: give a revision, and see --revision-times".to_owned(),
     };
@@ -78,9 +81,12 @@ pub async fn mark_at(client: &Client, millis: u64) -> Result<Mark, Failure> {
 
 /// The time of a revision, if the cluster knows it.
 pub async fn time_of(client: &Client, revision: i64) -> Option<u64> {
-    let TimeResponse { early, late, now } =
-        ask(client, TimeRequest { millis: u64::MAX, revision }).await.ok()?;
-    early.and(late.or(now)).map(|mark| mark.millis)
+    time_in(&ask(client, TimeRequest { millis: u64::MAX, revision }).await.ok()?)
+}
+
+/// The time of a revision, from the marks around it. Without an early one it may be of any age.
+pub fn time_in(answer: &TimeResponse) -> Option<u64> {
+    answer.early.and(answer.late.or(answer.now)).map(|mark| mark.millis)
 }
 
 async fn ask(client: &Client, request: TimeRequest) -> Result<TimeResponse, Failure> {
@@ -109,6 +115,19 @@ fn date_of(millis: u64) -> DateTime<Utc> {
 /// A time for people, such as `2027-01-10 10:41:07 UTC`.
 pub fn format_time(millis: u64) -> String {
     date_of(millis).format("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// How long ago a time was by this machine's clock, such as `5 minutes ago`.
+pub fn age_words(millis: u64) -> String {
+    format!("{} ago", period_words(Duration::from_millis(now_millis().saturating_sub(millis))))
+}
+
+/// A period in the largest unit that suits it.
+pub fn period_words(period: Duration) -> String {
+    match period.as_secs() {
+        seconds @ ..172_800 => words::time(seconds),
+        seconds => counted((seconds / 86_400) as usize, "day"),
+    }
 }
 
 /// A time for programs and command lines, in the form of RFC 3339.

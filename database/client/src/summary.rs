@@ -11,6 +11,7 @@ use synod_cli_support::Failure;
 use tonic::{Response, Status};
 
 use super::{Channel, Client, Repeat, cluster, maintenance, observers};
+use crate::backups::Backups;
 use crate::clock::ClockOffset;
 use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 
@@ -28,7 +29,7 @@ pub struct Summary {
     /// `None` while the keyspace is whole, and for earlier versions.
     pub outlook: Option<Outlook>,
     pub(crate) warnings: Vec<String>,
-    pub(crate) backup_age_seconds: Option<f64>,
+    pub(crate) backups: Backups,
     /// `None` for etcd and earlier versions.
     pub(crate) clock: Option<ClockOffset>,
     pub(crate) diagnosis: Diagnosis,
@@ -54,7 +55,7 @@ impl Summary {
             release: None,
             outlook: None,
             warnings: Vec::new(),
-            backup_age_seconds: None,
+            backups: Backups::default(),
             clock: None,
             diagnosis: Diagnosis::default(),
         }
@@ -72,6 +73,7 @@ impl Summary {
             outlook,
             warnings,
             backup_age_seconds,
+            backup_writers,
             clock_nanoseconds,
             cluster_format_level,
             log_end,
@@ -96,7 +98,7 @@ impl Summary {
                 release,
                 outlook,
                 warnings,
-                backup_age_seconds,
+                backups: Backups { age_seconds: backup_age_seconds, writers: backup_writers },
                 clock: told.map(|told| ClockOffset::of(asked, began.elapsed(), told)),
                 diagnosis: Diagnosis {
                     cluster_format_level,

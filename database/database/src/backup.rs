@@ -11,6 +11,7 @@
 
 mod frame;
 pub(crate) mod records;
+mod writers;
 
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
@@ -19,6 +20,8 @@ use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 pub use self::frame::{Frame, Wanted};
 #[doc(hidden)]
 pub use self::records::{BACKUPS_MAX, Record, RecordChange};
+#[doc(hidden)]
+pub use self::writers::WriterState;
 
 /// The pages of a snapshot that have yet to be fetched or read.
 #[derive(Clone, Debug)]

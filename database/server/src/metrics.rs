@@ -239,6 +239,8 @@ metrics! {
     move_notes: Gauge = "synod_move_notes";
     /// The age of the oldest continuous backup, in whole seconds; -1 if there is none.
     backup_age: Gauge = "synod_backup_age_seconds";
+    /// The longest time since the writer of a backup has reported; -1 if none has.
+    backup_silence: Gauge = "synod_backup_silence_seconds";
     /// Whether values of the format before are still being moved.
     store_converting: Gauge = "synod_store_converting";
     /// Whether the store fails to free the space of dead values, or to convert its values.

@@ -167,6 +167,8 @@ rpcs! {
         BackupFrame = "Frame", Unary frame(FrameRequest) -> FrameResponse [];
         /// Changes and returns the records of the backups. With authentication, it needs root.
         BackupRecords = "Records", Unary records(RecordsRequest) -> RecordsResponse [];
+        /// What the writers of the backups have last reported. With authentication, it needs root.
+        BackupWriters = "Writers", Unary writers(WritersRequest) -> WritersResponse [] { Err(tonic::Status::unimplemented("")) }
     }
     /// Reads all files of one member from its disk. With authentication, it needs root.
     service "synod.scrub.Scrub" in scrub: Scrub, scrub_client::ScrubClient, scrub_server::ScrubServer {

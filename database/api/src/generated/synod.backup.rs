@@ -52,4 +52,34 @@ pub struct RecordsResponse {
     #[prost(double, repeated, tag = "2")]
     pub age_seconds: ::prost::alloc::vec::Vec<f64>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WritersRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WritersResponse {
+    /// A writer of 0.1.4 reports nothing, and is missing here.
+    #[prost(message, repeated, tag = "1")]
+    pub writers: ::prost::alloc::vec::Vec<Writer>,
+}
+/// The last report of a writer. Times are in milliseconds since 1970, and 0 stands for none.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Writer {
+    /// The id of its line of history.
+    #[prost(uint64, tag = "1")]
+    pub line: u64,
+    /// How long the member has seen no new report.
+    #[prost(uint64, tag = "2")]
+    pub silence_seconds: u64,
+    /// The time of the snapshot from which its changes lead on.
+    #[prost(uint64, tag = "3")]
+    pub snapshot_millis: u64,
+    /// The time of the last successful verification.
+    #[prost(uint64, tag = "4")]
+    pub verified_millis: u64,
+    /// The time of its last error.
+    #[prost(uint64, tag = "5")]
+    pub error_millis: u64,
+    /// The text of that error. A summary, which needs no user, leaves it out.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+}
 pub use crate::rpcs::{backup_client, backup_server};

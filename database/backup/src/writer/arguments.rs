@@ -4,11 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use synod_cli_support::Failure;
-use synod_client::moment::parse_period;
+use synod_client::moment::{parse_period, period_words};
 
 use crate::catalogue::Line;
 use crate::encryption;
-use crate::output::period_words;
 
 const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 86_400);
 

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use synod_cli_support::Failure;
+use synod_client::moment::period_words;
 use synod_database::backup::{BACKUPS_MAX, Record, RecordChange};
 use tokio::time::Instant;
 
@@ -11,7 +12,6 @@ use super::clock::LeaderClock;
 use super::{Base, Job, Writer, timed};
 use crate::catalogue::{File, Line, Position, SKEW_MILLIS_MAX, Settings};
 use crate::cluster;
-use crate::output::period_words;
 
 /// What the target and the cluster know of each other.
 struct Origin<'a> {
@@ -122,6 +122,8 @@ impl<'a> Writer<'a> {
             failed_snapshots: Cell::new(0),
             failed_checks: Cell::new(0),
             brake: RefCell::default(),
+            verified_millis: Cell::new(line.verified.last().copied().unwrap_or(0)),
+            reports: Cell::new(0),
         };
         Ok((writer, position))
     }

@@ -33,6 +33,7 @@ impl Writer<'_> {
             self.failed_checks.update(|count| if checked.is_ok() { 0 } else { count + 1 });
             if let Ok(lines) = &checked {
                 metrics.observe(lines.iter().find(|line| line.id == self.line.id));
+                self.verified_millis.set(metrics.verified_millis);
                 for other in lines.iter().filter(|line| line.id != self.line.id) {
                     if neighbours.has_begun_to_grow(other)
                         && let Err(failure) = self.share_with(other)
@@ -42,7 +43,7 @@ impl Writer<'_> {
                 }
             }
             metrics.is_restorable = self.is_sound();
-            metrics.failures = self.job.failures.get();
+            metrics.failures = self.job.errors.borrow().failed_attempts;
             let published =
                 self.job.arguments.metrics_file.as_ref().map_or(Ok(()), |path| metrics.write(path));
             trouble.report(self.job, checked.and(published)).await;
@@ -67,7 +68,9 @@ impl Writer<'_> {
         if let Some(base) = base.filter(|base| self.base.get() == Some(*base)) {
             if let Some(defect) = defect_in(&lines) {
                 let pause = self.brake.borrow_mut().count_loss(Instant::now(), self.check_every());
-                tracing::warn!(?pause, "the backup cannot be restored, so a new snapshot follows: {defect}");
+                let text = format!("the backup cannot be restored, so a new snapshot follows: {defect}");
+                tracing::warn!(?pause, "{text}");
+                self.job.note_error(&text);
                 self.base.set(None);
                 // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
                 if own.and_then(|line| listed(line, base)).is_some_and(|file| file.bytes != base.bytes) {

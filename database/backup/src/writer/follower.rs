@@ -106,10 +106,9 @@ impl<'w> Follower<'w> {
                 let record = self.writer.record.borrow().clone();
                 self.report(record).await?;
                 let revision = self.wanted.after;
-                tracing::warn!(
-                    revision,
-                    "the cluster has compacted changes that the backup lacks, so it has a gap"
-                );
+                let text = "the cluster has compacted changes that the backup lacks, so it has a gap";
+                tracing::warn!(revision, "{text}");
+                self.writer.job.note_error(text);
                 (self.position, self.leases, self.wanted.users) = (None, None, None);
                 self.small = Default::default();
                 return Ok(false);

@@ -19,7 +19,7 @@ pub struct Metrics {
     pub failures: u64,
     snapshot_millis: u64,
     last_millis: u64,
-    verified_millis: u64,
+    pub verified_millis: u64,
     bytes: u64,
 }
 

@@ -1,8 +1,9 @@
 //! `synod backup run`: writes a continuous backup until the process is told to stop.
 //!
 //! [`follower`] stores the changes, [`upkeep`] the snapshots and hashes, and [`check`] looks at
-//! what the target holds. All repeat what has failed. The writer keeps no state of its own: the
-//! target's files and the cluster's record say where to go on ([`beginning`]).
+//! what the target holds. All repeat what has failed, and [`reporter`] tells the cluster about it.
+//! The writer keeps no state of its own: the target's files and the cluster's record say where to
+//! go on ([`beginning`]).
 
 mod arguments;
 mod beginning;
@@ -12,6 +13,7 @@ mod clock;
 mod follower;
 mod metrics;
 mod neighbours;
+mod reporter;
 mod upkeep;
 
 use std::cell::{Cell, RefCell};
@@ -57,8 +59,25 @@ struct Job<'a> {
     client: &'a Client,
     target: &'a Target,
     recipients: &'a [Recipient],
-    /// The failures since the process has started.
-    failures: &'a Cell<u64>,
+    errors: &'a RefCell<Errors>,
+}
+
+/// What has gone wrong since the process has started.
+#[derive(Default)]
+struct Errors {
+    failed_attempts: u64,
+    last: String,
+    /// The time of the last error, as in the log; 0 without one.
+    last_millis: u64,
+}
+
+impl Job<'_> {
+    /// Keeps an error for the next report to the cluster.
+    fn note_error(self, text: &str) {
+        let mut errors = self.errors.borrow_mut();
+        text.clone_into(&mut errors.last);
+        errors.last_millis = now_millis();
+    }
 }
 
 /// The writer of one line.
@@ -79,6 +98,10 @@ struct Writer<'a> {
     failed_snapshots: Cell<u32>,
     failed_checks: Cell<u32>,
     brake: RefCell<Brake>,
+    /// The time of the last verification that the target lists; 0 without one.
+    verified_millis: Cell<u64>,
+    /// How often it has reported its state.
+    reports: Cell<u64>,
 }
 
 /// The newest snapshot.
@@ -102,7 +125,8 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
         ));
     }
     let target = Target::open(&arguments.target, true)?;
-    let job = Job { arguments, client, target: &target, recipients: &recipients, failures: &Cell::new(0) };
+    let job =
+        Job { arguments, client, target: &target, recipients: &recipients, errors: &RefCell::default() };
     let mut signals = Signals::listen()?;
     let mut trouble = Trouble::default();
     let mut is_first = true;
@@ -128,6 +152,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
             end = &mut following => end,
             end = writer.upkeep() => end,
             end = writer.check_regularly() => end,
+            end = writer.report_regularly() => end,
             () = signals.next() => {
                 is_stopping.set(true);
                 timeout(STOP_WITHIN, following).await.unwrap_or(End::Stopped)
@@ -135,7 +160,11 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
         };
         match end {
             End::Forked if !is_stopping.get() => {}
-            End::Failed(failure) => return Err(failure),
+            End::Failed(failure) => {
+                job.note_error(failure.message.as_deref().unwrap_or_default());
+                writer.report_state().await;
+                return Err(failure);
+            }
             End::Forked | End::Stopped => {
                 tracing::info!(revision = writer.record.borrow().saved, "the backup has stopped");
                 return Ok(Exit::Fine);
@@ -206,10 +235,12 @@ impl Trouble {
                 }
             }
             Err(failure) => {
-                job.failures.update(|count| count + 1);
+                let text = failure.message.unwrap_or_default();
+                job.errors.borrow_mut().failed_attempts += 1;
+                job.note_error(&text);
                 if self.warned_at.is_none_or(|at| at.elapsed() > WARN_EVERY) {
                     self.warned_at = Some(Instant::now());
-                    tracing::warn!("{}; trying again", failure.message.unwrap_or_default());
+                    tracing::warn!("{text}; trying again");
                 }
                 self.failures = (self.failures + 1).min(RETRY_FACTOR_MAX);
                 sleep(RETRY_AFTER * self.failures).await;

@@ -12,10 +12,11 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use synod_api::etcdserverpb::{FullStatusResponse, Member};
-use synod_api::summary::{BACKUP_AGE_MAX, Release};
+use synod_api::summary::Release;
 use synod_cli_support::{Exit, size};
 
 use crate::Summary;
+use crate::backups::Backups;
 use crate::clock::ClockOffset;
 use crate::json::{self, Object};
 use crate::summary::Diagnosis;
@@ -70,8 +71,7 @@ pub struct Report {
     diagnoses: BTreeMap<u64, Diagnosis>,
     /// The troubles that cost no vote.
     warnings: Grouped,
-    /// The age of the oldest continuous backup, in seconds.
-    backup_age: Option<f64>,
+    backups: Backups,
 }
 
 /// The cluster's health, from the best to the worst.
@@ -113,7 +113,7 @@ impl Report {
             outlooks: Outlooks::default(),
             diagnoses: BTreeMap::new(),
             warnings: Grouped::default(),
-            backup_age: None,
+            backups: Backups::default(),
         }
     }
 
@@ -128,7 +128,7 @@ impl Report {
                 report.views.add(summary);
                 report.links.add(summary);
                 if summary.status.leader == member.id {
-                    report.backup_age = summary.backup_age_seconds;
+                    report.backups = summary.backups.clone();
                 }
                 for warning in &summary.warnings {
                     report.warnings.add(name(&member), warning);
@@ -169,7 +169,7 @@ impl Report {
         } else if !self.views.complaints().is_empty()
             || self.links.has_detour()
             || !self.warnings.is_empty()
-            || self.backup_age.is_some_and(|age| age > BACKUP_AGE_MAX.as_secs_f64())
+            || self.backups.show_trouble()
             || self.outlooks.show_trouble(self.leader())
             || self.members.iter().any(|member| !self.is_reliable(member))
         {
@@ -307,7 +307,7 @@ impl Report {
         }
         remarks.extend(self.about_members());
         remarks.extend(self.warnings.sentences());
-        remarks.extend(self.backup_age.map(|age| format!("The backup is {age:.1} s old.")));
+        remarks.extend(self.backups.remarks());
         remarks.extend(sentences_of(&self.links.complaints(&name)));
         remarks.extend(sentences_of(&self.outlooks.complaints(self.leader(), &name)));
         if !self.silent_endpoints.is_empty() {
@@ -377,7 +377,8 @@ impl Report {
             .number_always("answering", self.answering().count() as u64)
             .raw("failures_allowed", &allowed)
             .object("cluster_format_level", self.cluster_format_level().map(|level| level.to_string()))
-            .object("backup_age_seconds", self.backup_age.map(|age| format!("{age:.3}")))
+            .object("backup_age_seconds", self.backups.age_seconds.map(|age| format!("{age:.3}")))
+            .object("backup_writer", self.backups.writer_json())
             .object("shards", self.shards.as_ref().map(Health::to_json))
             .object(
                 "planner",

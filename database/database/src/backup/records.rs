@@ -10,6 +10,7 @@ use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
 use synod_storage::mvcc::{Revision, Store, StoreError, View};
 
+use super::writers::{self, NEVER_FETCHED, WriterState};
 use crate::auth::AuthVersion;
 use crate::codec::{Codec, decode_stored, record, variants};
 
@@ -80,12 +81,40 @@ impl Record {
     pub fn is_inherited(&self) -> bool {
         self.writer == 0
     }
+
+    /// The last reports of the records' writers in a view.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn writers<S: Reader>(view: &View<S>) -> Result<Vec<WriterState>, StoreError> {
+        let records = Record::all(view)?;
+        let mut states = WriterState::stored(view)?;
+        states.retain(|state| has_record(state, &records));
+        Ok(states)
+    }
+}
+
+fn has_record(state: &WriterState, records: &[Record]) -> bool {
+    records.iter().any(|record| record.line == state.line && record.writer == state.writer)
 }
 
 impl RecordChange {
+    /// The change that stores a writer's state, and leaves the records as they are.
+    pub fn of_state(state: &WriterState) -> RecordChange {
+        let WriterState { line, writer, .. } = *state;
+        RecordChange::Report(
+            Record { line, writer, target: state.to_text(), ..Record::default() },
+            NEVER_FETCHED,
+        )
+    }
+
     pub(crate) fn apply<K: Kv>(self, store: &mut Store<K>) -> Result<(), StoreError> {
         let mut records = decoded(store.meta(META_BACKUPS)?)?;
+        let mut state = None;
         match self {
+            RecordChange::Report(carrier, NEVER_FETCHED) => {
+                state = WriterState::from_text(carrier.line, carrier.writer, &carrier.target);
+            }
             RecordChange::Begin(mut new) => {
                 // The last report of the writer before may have arrived in between.
                 let same_line = records.iter().filter(|it| it.line == new.line);
@@ -111,7 +140,7 @@ impl RecordChange {
             RecordChange::Forget(line) => records.retain(|it| it.line != line),
         }
         store.set_meta(META_BACKUPS, (!records.is_empty()).then(|| records.to_bytes()));
-        Ok(())
+        writers::update(store, state, |state| has_record(state, &records))
     }
 }
 
@@ -130,7 +159,7 @@ pub(crate) fn inherit<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     if !records.is_empty() {
         store.set_meta(META_BACKUPS, Some(records.to_bytes()));
     }
-    Ok(())
+    writers::update(store, None, |_| false)
 }
 
 #[cfg(test)]
@@ -148,5 +177,32 @@ mod tests {
         RecordChange::Begin(record(2, 5)).apply(&mut store).unwrap();
         store.flush().unwrap();
         assert_eq!(Record::all(&store.view()).unwrap(), [record(2, 9)]);
+    }
+
+    #[test]
+    fn only_the_newest_state_of_the_present_writer_counts() {
+        let mut store = Store::open(MemoryKv::new()).unwrap();
+        let record = |writer| Record { line: 7, writer, target: "b".to_owned(), ..Record::default() };
+        let error = "no space\nis left".to_owned();
+        let first = WriterState { line: 7, writer: 1, serial: 1, error, ..WriterState::default() };
+        let second = WriterState { serial: 2, snapshot_millis: 3, verified_millis: 4, ..first.clone() };
+        let stranger = WriterState { writer: 2, serial: 9, ..first.clone() };
+        RecordChange::Begin(record(1)).apply(&mut store).unwrap();
+        for state in [&second, &first, &stranger] {
+            RecordChange::of_state(state).apply(&mut store).unwrap();
+        }
+        store.flush().unwrap();
+        assert_eq!(Record::writers(&store.view()).unwrap(), [second]);
+        assert_eq!(Record::all(&store.view()).unwrap(), [record(1)]);
+
+        RecordChange::Begin(record(2)).apply(&mut store).unwrap();
+        store.flush().unwrap();
+        assert_eq!(WriterState::stored(&store.view()).unwrap(), []);
+    }
+
+    #[test]
+    fn a_long_error_is_cut_between_two_characters() {
+        let state = WriterState { error: "€".repeat(5_000), ..WriterState::default() };
+        assert_eq!(WriterState::from_text(0, 0, &state.to_text()).unwrap().error, "€".repeat(333));
     }
 }

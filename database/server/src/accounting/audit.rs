@@ -66,7 +66,7 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
             .is_ok_and(|it| !matches!(Codec::from_bytes(it.change), None | Some(RecordChange::Report(..)))),
         MovingExchange => ExchangeRequest::decode(request.clone())
             .is_ok_and(|it| Exchange::from_bytes(it.exchange).is_some_and(|it| it.has_steps())),
-        BackupTime | BackupFrame | ScrubPass => false,
+        BackupTime | BackupFrame | BackupWriters | ScrubPass => false,
         Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
         | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet
         | RoleList | Leader | Observe | InspectMember | InspectRecord | ShardsList | ShardsReplicas

@@ -10,7 +10,8 @@ use tonic::Status;
 use super::edge::Edge;
 use crate::member_api::{BackupApi, MemberApi, RequestError};
 use crate::proto::backup::{
-    FrameRequest, FrameResponse, RecordsRequest, RecordsResponse, TimeRequest, TimeResponse,
+    FrameRequest, FrameResponse, RecordsRequest, RecordsResponse, TimeRequest, TimeResponse, WritersRequest,
+    WritersResponse,
 };
 
 /// The most bytes of a change of the records, nearly all of which are the name of its target.
@@ -38,6 +39,11 @@ impl<B: MemberApi> BackupService<B> {
         let found = self.member()?.records(change).await?.into_iter();
         let (records, age_seconds): (Vec<_>, _) = found.map(|(it, age)| (it, age.as_secs_f64())).unzip();
         Ok(RecordsResponse { records: records.to_bytes(), age_seconds })
+    }
+
+    pub async fn writers(&self, _: WritersRequest) -> Result<WritersResponse, Status> {
+        self.0.check_root().await?;
+        Ok(WritersResponse { writers: self.member()?.writers() })
     }
 
     fn member(&self) -> Result<&dyn BackupApi, RequestError> {

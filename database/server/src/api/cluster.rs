@@ -64,8 +64,12 @@ impl<B: MemberApi> ClusterService<B> {
         summary
             .warnings
             .extend(self.0.backend.account().and_then(|it| it.audit_trouble()).map(str::to_owned));
-        let age = self.0.backend.backups().and_then(|backups| backups.oldest_age());
-        summary.backup_age_seconds = age.map(|age| age.as_secs_f64());
+        if let Some(backups) = self.0.backend.backups() {
+            summary.backup_age_seconds = backups.oldest_age().map(|age| age.as_secs_f64());
+            summary.backup_writers = backups.writers();
+            // An error may name the target, or a key.
+            summary.backup_writers.iter_mut().for_each(|writer| writer.error.clear());
+        }
         let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         summary.clock_nanoseconds = clock.as_nanos().try_into().ok();
         let release = summary.release.get_or_insert_default();

@@ -222,6 +222,7 @@ table! {
     BackupTime: Users, [], unary!(BackupService.time);
     BackupFrame: Root, [], unary!(BackupService.frame);
     BackupRecords: Root, [], unary!(BackupService.records);
+    BackupWriters: Root, [], unary!(BackupService.writers);
 
     ScrubPass: Root, [], unary!(ScrubService.pass);
 

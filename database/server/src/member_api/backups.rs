@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 
 use super::RequestError;
-use crate::proto::backup::{TimeRequest, TimeResponse};
+use crate::proto::backup::{TimeRequest, TimeResponse, Writer};
 
 /// The requests of the service Backup. Their answers are linearizable.
 #[doc(hidden)]
@@ -25,4 +25,9 @@ pub trait BackupApi: Send + Sync {
 
     /// The age of the oldest backup, as far as this member knows.
     fn oldest_age(&self) -> Option<Duration>;
+
+    /// The last reports of the writers, as far as this member knows.
+    fn writers(&self) -> Vec<Writer> {
+        Vec::new()
+    }
 }

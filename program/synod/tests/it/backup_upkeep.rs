@@ -296,3 +296,34 @@ fn a_shared_target_stays_shared() {
     });
     assert!(writer.log().contains("will need --line") && !writer.has_ended(), "{}", writer.log());
 }
+
+// Guarantee (recovery): The cluster shows the newest snapshot, the last verification and the last
+// error of a writer. An idle writer without news adds nothing to the log for a minute.
+#[test]
+fn the_cluster_knows_the_state_of_its_writer() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let mut writer = start_backup(&machine, "b");
+    let state = || json_of(&machine, "backup status")["backups"][0]["writer"].take();
+    wait_until(|| state()["snapshot_time"].is_string());
+    assert!(state()["verified_time"].is_null() && state()["error"].is_null(), "{}", state());
+    assert!(machine.ok("synod status").contains("was never verified"));
+
+    wait_for_hash(&machine);
+    machine.ok("synod backup verify b");
+    wait_until(|| state()["verified_time"].is_string());
+    // A report would end the silence, and the writer looks for news several times in it.
+    wait_until(|| state()["silence_seconds"].as_u64() >= Some(3));
+    assert!(!machine.http("CLIENT", "GET /metrics", "").contains("synod_backup_silence_seconds -1"));
+
+    machine.ok("rm b/*/snapshot-*");
+    writer.wait_for_words("cannot be restored");
+    wait_until(|| machine.run("synod backup status").1.contains("its newest snapshot is missing"));
+    wait_for_backup(&machine, &writer);
+    let status = json_of(&machine, "status");
+    assert!(status["backup_writer"]["error_time"].is_string() && !status.to_string().contains("missing"));
+
+    drop(writer);
+    machine.ok("synod backup forget \"$(uname -n):$(realpath b)\"");
+    assert!(json_of(&machine, "status")["backup_writer"].is_null());
+}

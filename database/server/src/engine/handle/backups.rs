@@ -110,4 +110,8 @@ impl BackupApi for MemberHandle {
         retain_expected(&mut backups);
         backups.into_iter().map(|(_, age)| age).max()
     }
+
+    fn writers(&self) -> Vec<pb::Writer> {
+        self.shared.review_writers()
+    }
 }

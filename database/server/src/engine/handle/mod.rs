@@ -552,6 +552,8 @@ impl MemberApi for MemberHandle {
             metrics.observe_peers(self.config.member_id, &transport.counts());
         }
         metrics.backup_age.set(self.oldest_age().map_or(-1, |age| signed(age.as_secs())));
+        let silence = self.shared.review_writers().iter().map(|writer| writer.silence_seconds).max();
+        metrics.backup_silence.set(silence.map_or(-1, signed));
         metrics.observe_links(&self.links());
         self.measure_members(metrics);
         self.measure_troubles(metrics);

@@ -21,6 +21,7 @@ pub mod scrubs;
 pub mod shards;
 mod space;
 pub mod store;
+mod writers;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -60,6 +61,7 @@ use self::retries::Retries;
 use self::scrubs::Scrubs;
 use self::shards::{HeldView, Shards};
 use self::store::PublishedStore;
+use self::writers::Writers;
 use super::auth::Auth;
 use super::inspect::Inspection;
 use super::inspect::recorder::Recorder;
@@ -98,6 +100,7 @@ pub struct Shared {
     pub shards: Shards,
     pub moving: Moving,
     pub backups: Backups,
+    writers: Writers,
     pub lives: LivesFile,
     pub outcomes: OutcomesFile,
     pub recovery: Recovery,
@@ -193,6 +196,7 @@ impl Shared {
             shards,
             moving,
             backups: Backups::default(),
+            writers: Writers::default(),
             lives,
             outcomes,
             recovery: Recovery::default(),
@@ -292,6 +296,12 @@ impl Shared {
             (view.revision(), auth_version_of(&*view)?),
             unix_millis(),
         ))
+    }
+
+    /// The last reports of the backups' writers, each with the time since it came.
+    pub fn review_writers(&self) -> Vec<crate::proto::backup::Writer> {
+        let states = self.view().and_then(|view| Record::writers(&*view));
+        states.map(|states| self.writers.review(states, Instant::now())).unwrap_or_default()
     }
 
     /// Whether compacted history may wait for a backup. It counts towards the quota, so a backup

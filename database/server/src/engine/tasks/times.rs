@@ -37,6 +37,8 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
         }
         let mut backups = shared.review_backups().unwrap_or_default();
         retain_expected(&mut backups);
+        // A silence counts from when the member has seen the report, also if nobody asks for it.
+        shared.review_writers();
         if !handle.leads() {
             warned.clear();
             continue;
