@@ -74,6 +74,7 @@ fn take_escape(rest: &mut impl Iterator<Item = u8>) -> Option<u8> {
 /// The API's range: an empty `end` stands for a single key, and a zero byte for no upper bound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
+    /// The first key, or the only one.
     pub start: Bytes,
     /// The key after the last one.
     pub end: Bytes,

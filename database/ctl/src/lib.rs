@@ -15,3 +15,4 @@ pub use commands::{
     lease, lock, make_mirror, member, move_check, move_leader, moving, put, role, scrub, shard, snapshot,
     status, top, txn, user, watch,
 };
+pub use key_range::{KeyRange, RangeArguments};

@@ -72,6 +72,11 @@ impl Restore {
         self.line.number
     }
 
+    /// The revision of the moment.
+    pub(crate) fn revision(&self) -> Revision {
+        self.goal.revision
+    }
+
     /// The moment in words, with its time and its age. It is complete after [`Restore::repeat`].
     pub fn moment(&self) -> String {
         let time = self.millis.get().map(|millis| format!(", as of {}", time_and_age(millis)));

@@ -7,7 +7,6 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -17,20 +16,18 @@ use synod_api::etcdserverpb::response_op::Response;
 use synod_api::etcdserverpb::{
     Compare, DeleteRangeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use synod_api::mvccpb::KeyValue;
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
-use synod_client::errors::COMPACTED;
 use synod_client::moment::{Moment, format_time, time_of};
-use synod_client::{self as client, Client, OPEN, Repeat, call, prefix_end};
+use synod_client::{self as client, Client, Repeat, call};
 use synod_ctl::shard::confirm;
 use synod_ctl::{Context, block_on};
-use synod_database::Repetition;
-use synod_storage::kv::FjallKv;
-use synod_storage::mvcc;
+use synod_storage::mvcc::{KeyRange, KeyValue, Revision};
 
 use self::plan::{Fate, Keys, Rules, Step, plan};
 use crate::output::print;
+use crate::past::cluster::Past;
+use crate::past::{self, Source, stored};
 use crate::restore::Restore;
 use crate::restore::selection::Selection;
 
@@ -43,7 +40,6 @@ Examples:
 Times are in UTC unless they have an offset. It shows first what it would
 change. The exit code is 2 if a key of that preview was not written.
 ";
-const PAGE_KEYS: i64 = 256;
 /// The most bytes of a prefix at one revision. All are kept in memory.
 const PREFIX_BYTES_MAX: usize = 1 << 30;
 /// The requests that are under way at once.
@@ -68,14 +64,8 @@ pub struct Arguments {
     /// Bring back the keys whose leases have ended, without a lease
     #[arg(long)]
     without_leases: bool,
-    /// Read the earlier keys from this continuous backup, instead of the cluster's history
-    #[arg(long, value_name = "TARGET")]
-    from_backup: Option<PathBuf>,
-    /// Where to unpack the backup. Nothing stays there
-    #[arg(long, value_name = "DIR", default_value = ".", requires = "from_backup")]
-    directory: PathBuf,
     #[command(flatten)]
-    selection: Selection,
+    source: Source,
     /// Only show what would change
     #[arg(long)]
     dry_run: bool,
@@ -84,56 +74,59 @@ pub struct Arguments {
     yes: bool,
 }
 
+/// The keys of the prefix at one revision.
+struct State {
+    keys: Keys,
+    revision: Revision,
+}
+
 /// Shows the steps, and takes them after a confirmation.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
-    let (is_json, client) = (context.wants_json()?, context.client()?);
-    if [Some(arguments.to), arguments.until].iter().any(|it| matches!(it, Some(Moment::Revision(..=0)))) {
-        return Err(Failure::usage("expected a time or a revision above 0 in --to and --until"));
-    }
+    let is_json = context.wants_json()?;
+    let client = context.client()?;
+    past::check_moments([Some(arguments.to), arguments.until], "--to and --until")?;
     let prefix = Bytes::copy_from_slice(arguments.prefix.as_bytes());
-    let key = if prefix.is_empty() { Bytes::from_static(OPEN) } else { prefix.clone() };
-    let all =
-        RangeRequest { key, range_end: prefix_end(&prefix), limit: PAGE_KEYS, ..RangeRequest::default() };
-    let mut selection = arguments.selection.clone();
-    let (then, revision) = match &arguments.from_backup {
+    let past = Past { client: &client, range: &KeyRange::prefix(prefix.clone()) };
+    let source = &arguments.source;
+    let mut selection = source.selection.clone();
+    let State { keys: then, revision } = match &source.from_backup {
         Some(target) => {
             let restore = Restore::plan(target, &selection, Some(arguments.to))?;
             selection.line = Some(restore.line());
-            read_backup(restore, arguments, &all)?
+            read_backup(restore, source, past.range, false)?
         }
-        None => block_on(read_past(&client, &all, arguments.to))?,
+        None => read_cluster(past, Some(arguments.to), false)?,
     };
-    let at_end =
-        arguments.until.map(|until| read_end(&client, arguments, &selection, &all, until)).transpose()?;
-    if at_end.as_ref().is_some_and(|(_, end)| *end < revision) {
+    let at_end = arguments.until.map(|until| read_end(past, source, &selection, until)).transpose()?;
+    if at_end.as_ref().is_some_and(|end| end.revision < revision) {
         return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
     }
-    let (mut steps, previewed, first_deletion) = block_on(async {
-        let (now, previewed) = read(&client, all.clone()).await?;
+    let State { keys: now, revision: previewed } = read_cluster(past, None, false)?;
+    let (mut steps, first_deletion) = block_on(async {
         let rules = Rules {
-            at_end: at_end.as_ref().map(|(keys, _)| keys),
+            at_end: at_end.as_ref().map(|end| &end.keys),
             ended_leases: &ended_leases(&client, &then).await?,
             deletes_new: arguments.delete_new,
             drops_leases: arguments.without_leases,
         };
         let steps = plan(&then, &now, &rules);
-        let first = steps.iter().find(|step| step.fate == Fate::ComesBack && arguments.from_backup.is_none());
+        let first = steps.iter().find(|step| step.fate == Fate::ComesBack && source.from_backup.is_none());
         let first_deletion = match first {
             Some(step) => describe_deletion(&client, &step.key, revision, previewed).await,
             None => None,
         };
-        Ok((steps, previewed, first_deletion))
+        Ok((steps, first_deletion))
     })?;
     let count = steps.iter().filter(|step| step.fate.writes()).count();
     if !is_json {
-        let source = if arguments.from_backup.is_some() { "the backup" } else { "the cluster's history" };
+        let place = if source.from_backup.is_some() { "the backup" } else { "the cluster's history" };
         let time = if let Moment::Time(millis) = arguments.to {
             format!(" ({})", format_time(millis))
         } else {
             String::new()
         };
         print(&format!(
-            "As of revision {revision}{time}, from {source}:\n{}",
+            "As of revision {revision}{time}, from {place}:\n{}",
             report::preview(&steps, first_deletion)
         ))?;
     }
@@ -158,96 +151,47 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(if steps.iter().any(|step| step.fate.is_failure()) { Exit::Partial } else { Exit::Fine })
 }
 
-/// Collects pages of keys up to the limit. Returns the first key of the next page.
-fn add_page(
-    keys: &mut Keys,
-    bytes: &mut usize,
-    page: Vec<KeyValue>,
-    more: bool,
-) -> Result<Option<Bytes>, Failure> {
-    *bytes += page.iter().map(|kv| kv.key.len() + kv.value.len() + 200).sum::<usize>();
-    if *bytes > PREFIX_BYTES_MAX {
-        return Err(Failure::usage("the prefix has more than 1 GiB: undo its parts one by one"));
-    }
-    let next = page.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat().into());
-    keys.extend(page.into_iter().map(|kv| (kv.key.clone(), kv)));
-    Ok(next)
-}
-
-/// The keys at the request's revision, and that revision.
-async fn read(client: &Client, mut request: RangeRequest) -> Result<(Keys, i64), Failure> {
-    let (mut keys, mut bytes) = (Keys::new(), 0);
-    loop {
-        let page = call!(client, Allowed, kv.range(request)).await?;
-        if request.revision == 0 {
-            request.revision = page.header.unwrap_or_default().revision;
+/// Collects pages of keys up to the limit.
+fn collect(pages: impl Iterator<Item = Result<Vec<KeyValue>, Failure>>) -> Result<Keys, Failure> {
+    let mut keys = Keys::new();
+    let mut bytes = 0;
+    for page in pages {
+        let page = page?;
+        bytes += page.iter().map(|kv| kv.key.len() + kv.value.len() + 200).sum::<usize>();
+        if bytes > PREFIX_BYTES_MAX {
+            return Err(Failure::usage("the prefix has more than 1 GiB: undo its parts one by one"));
         }
-        match add_page(&mut keys, &mut bytes, page.kvs, page.more)? {
-            Some(next) => request.key = next,
-            None => return Ok((keys, request.revision)),
-        }
+        keys.extend(page.into_iter().map(|kv| (kv.key.clone(), kv)));
     }
+    Ok(keys)
 }
 
 /// The keys at the end of the mistake, without their values.
-fn read_end(
-    client: &Client,
-    arguments: &Arguments,
-    selection: &Selection,
-    all: &RangeRequest,
-    until: Moment,
-) -> Result<(Keys, i64), Failure> {
-    let names = RangeRequest { keys_only: true, ..all.clone() };
+fn read_end(past: Past<'_>, source: &Source, selection: &Selection, until: Moment) -> Result<State, Failure> {
     // The cluster is asked first, because the backup may not have reached the moment yet.
-    match (block_on(read_past(client, &names, until)), &arguments.from_backup) {
+    match (read_cluster(past, Some(until), true), &source.from_backup) {
         (Err(failure), Some(target)) if failure.exit == Exit::Bad => {
-            read_backup(Restore::plan(target, selection, Some(until))?, arguments, &names)
+            read_backup(Restore::plan(target, selection, Some(until))?, source, past.range, true)
         }
         (result, _) => result,
     }
 }
 
-async fn read_past(client: &Client, all: &RangeRequest, at: Moment) -> Result<(Keys, i64), Failure> {
-    let revision = at.revision(client).await?;
-    read(client, RangeRequest { revision, ..all.clone() }).await.map_err(|failure| {
-        match failure.message.as_deref() {
-            Some(COMPACTED) => Failure::refused(format!(
-                "the cluster has compacted revision {revision}. Add --from-backup with a continuous backup"
-            )),
-            _ => failure,
-        }
-    })
+/// By default it reads the newest revision.
+fn read_cluster(past: Past<'_>, moment: Option<Moment>, keys_only: bool) -> Result<State, Failure> {
+    let revision = block_on(past.revision(moment))?;
+    Ok(State { keys: collect(past.pages(revision, keys_only))?, revision })
 }
 
 fn read_backup(
     mut restore: Restore,
-    arguments: &Arguments,
-    all: &RangeRequest,
-) -> Result<(Keys, i64), Failure> {
-    restore.rehearse(&arguments.directory, |store| read_store(store, all))
-}
-
-fn read_store(store: &Repetition<'_, FjallKv>, all: &RangeRequest) -> Result<(Keys, i64), Failure> {
-    let range = mvcc::KeyRange { key: all.key.clone(), end: all.range_end.clone() };
-    let mut request =
-        mvcc::RangeRequest { range, limit: PAGE_KEYS, keys_only: all.keys_only, ..Default::default() };
-    let mut keys = Keys::new();
-    let mut bytes = 0;
-    let convert = |mvcc::KeyValue { key, value, create_revision, mod_revision, version, lease }| KeyValue {
-        key,
-        value,
-        create_revision,
-        mod_revision,
-        version,
-        lease,
-    };
-    loop {
-        let page = store.view().range(&request).map_err(|error| Failure::internal(error.to_string()))?;
-        match add_page(&mut keys, &mut bytes, page.kvs.into_iter().map(convert).collect(), page.more)? {
-            Some(next) => request.range.key = next,
-            None => return Ok((keys, store.position().0)),
-        }
-    }
+    source: &Source,
+    range: &KeyRange,
+    keys_only: bool,
+) -> Result<State, Failure> {
+    let keys =
+        restore.rehearse(&source.directory, |store| collect(stored::pages(store, range, keys_only)))?;
+    Ok(State { keys, revision: restore.revision() })
 }
 
 async fn ended_leases(client: &Client, keys: &Keys) -> Result<BTreeSet<i64>, Failure> {
@@ -274,7 +218,11 @@ async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut g
             ..Default::default()
         };
         let count = call!(client, Allowed, kv.range(request)).await.ok()?.count;
-        *if count > 0 { &mut present } else { &mut gone } = request.revision;
+        if count > 0 {
+            present = request.revision;
+        } else {
+            gone = request.revision;
+        }
     }
     let time = time_of(client, gone).await.map(|millis| format!(", at about {}", format_time(millis)));
     Some(format!("The first was deleted by revision {gone}{}.", time.unwrap_or_default()))

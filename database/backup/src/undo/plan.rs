@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_api::mvccpb::KeyValue;
+use synod_storage::mvcc::KeyValue;
 
 /// The keys of a prefix at one revision.
 pub type Keys = BTreeMap<Bytes, KeyValue>;

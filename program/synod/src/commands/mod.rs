@@ -124,6 +124,10 @@ pub enum Command {
     /// Back up every revision to a directory or to S3
     #[command(subcommand)]
     Backup(synod_backup::Command),
+    /// List the earlier changes of keys, with their revisions and times
+    History(synod_backup::history::Arguments),
+    /// Compare keys at two revisions or times
+    Diff(synod_backup::diff::Arguments),
     /// Put the keys of a prefix back as they were at a revision or a time
     Undo(synod_backup::undo::Arguments),
     /// Save what is sound in the damaged data directory of a stopped member
@@ -213,6 +217,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
             | Command::Serve(_)
             | Command::Snapshot(_)
             | Command::Backup(_)
+            | Command::Diff(_)
             | Command::Undo(_)
             | Command::Hashkv(_)
             | Command::Salvage(_)
@@ -246,6 +251,8 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Auth(command) => auth::run(&context, &command),
         Command::Snapshot(command) => snapshot::run(&context, &command),
         Command::Backup(command) => synod_backup::run(&context, &command),
+        Command::History(arguments) => synod_backup::history::run(&context, &arguments),
+        Command::Diff(arguments) => synod_backup::diff::run(&context, &arguments),
         Command::Undo(arguments) => synod_backup::undo::run(&context, &arguments),
         Command::Hashkv(arguments) => hashkv::run(&context, &arguments),
         Command::Move(command) => moving::run(&context, &command),

@@ -3,7 +3,7 @@
 const GROUPS: [(&str, &[&str]); 9] = [
     ("Run a cluster", &["dev", "serve", "move", "gateway", "grpc-proxy"]),
     ("Use keys", &["get", "put", "del", "txn", "watch", "lease", "lock", "elect"]),
-    ("Inspect", &["status", "top", "endpoint", "alarm", "bench", "check"]),
+    ("Inspect", &["status", "top", "history", "diff", "endpoint", "alarm", "bench", "check"]),
     ("Maintain", &["member", "shard", "move-leader", "compact", "defrag", "scrub", "downgrade"]),
     ("Back up", &["backup", "snapshot", "undo", "salvage", "hashkv", "make-mirror"]),
     ("Control access", &["auth", "user", "role"]),

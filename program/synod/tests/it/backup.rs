@@ -50,7 +50,7 @@ pub fn wait_for_hash(machine: &Machine) {
 }
 
 /// A time at which the cluster had the present revision, as far as its marks tell.
-fn marked_time(machine: &Machine) -> String {
+pub fn marked_time(machine: &Machine) -> String {
     let expected = revision(machine);
     wait_for(|| {
         let time = machine.ok("date -u +%Y-%m-%dT%H:%M:%S.%3NZ").trim().to_owned();

@@ -26,6 +26,7 @@ mod moving;
 #[cfg(feature = "lab")]
 mod node;
 mod pages;
+mod past;
 mod process;
 #[cfg(feature = "lab")]
 mod released;

@@ -1,0 +1,209 @@
+//! Lists the changes in a backup. The pieces have all that is needed, so no snapshot is unpacked.
+
+use std::collections::VecDeque;
+use std::path::Path;
+
+use synod_cli_support::progress::ProgressLine;
+use synod_cli_support::{Exit, Failure};
+use synod_client::moment::Moment;
+use synod_database::backup::Frame;
+use synod_database::times::Mark;
+use synod_storage::mvcc::{CopyPage, KeyChange, KeyRange, Revision, StoreError};
+
+use super::report::{Change, Period, Report, Scope};
+use crate::archive::{Archive, Unread};
+use crate::catalogue::{File, Line};
+use crate::encryption::NO_KEY;
+use crate::output::time_and_age;
+use crate::past::check_order;
+use crate::restore::Restore;
+use crate::restore::selection::{Selection, choose};
+
+/// A piece that has vanished was probably merged, so the target is listed again this often.
+const LISTINGS_MAX: usize = 2;
+
+pub fn list(
+    target: &Path,
+    selection: &Selection,
+    range: &KeyRange,
+    period: Period,
+    report: Report,
+) -> Result<Exit, Failure> {
+    let archive = Archive::open(target, &selection.identity)?;
+    let lines = selection.among(archive.lines()?)?;
+    let line = choose(&lines, period.from.or(period.to))?;
+    if selection.identity.is_empty()
+        && line.pieces.first().is_some_and(File::is_encrypted)
+        && line.is_encrypted()
+    {
+        return Err(Failure::usage(format!("{}: {NO_KEY}", line.folder())));
+    }
+    let selection = Selection { line: Some(line.number), ..selection.clone() };
+    let resolve = |moment| match moment {
+        Moment::Revision(revision) => Ok(revision),
+        Moment::Time(_) => Restore::plan(target, &selection, Some(moment)).map(|plan| plan.revision()),
+    };
+    let from = period.from.map(resolve).transpose()?;
+    let to = period.to.map(resolve).transpose()?;
+    // A time may have led to a revision that the first listing lacks.
+    let line = listed_again(&archive, line)?;
+    let files = line.pieces.iter().chain(&line.snapshots);
+    let oldest = files.map(|file| file.from.revision + 1).min().unwrap_or(1);
+    let newest = line.last_revision();
+    let first = from.map_or(oldest, |from| period.first(from));
+    let last = to.unwrap_or(newest);
+    check_order(from.filter(|_| to.is_some()).unwrap_or(last), last)?;
+    if first < oldest || last < oldest - 1 || from.max(to) > Some(newest) {
+        return Err(Failure::refused(format!(
+            "line {} of the backup has the changes after revision {}, and up to revision {newest}",
+            line.number,
+            oldest - 1
+        )));
+    }
+    let mut reader = Reader {
+        archive: &archive,
+        range,
+        at: first - 1,
+        last,
+        marks: VecDeque::new(),
+        problem: None,
+        report,
+    };
+    reader.run(line.clone())?;
+    let remark = to.is_none().then(|| format!("The line ends at {}.", time_and_age(line.millis())));
+    reader.report.finish(Scope { revisions: first..=last, line: Some(line.number), remark })
+}
+
+fn listed_again(archive: &Archive, line: &Line) -> Result<Line, Failure> {
+    let found = archive.lines()?.into_iter().find(|it| it.id == line.id);
+    found.ok_or_else(|| Failure::refused(format!("{} has vanished", line.folder())))
+}
+
+struct Reader<'a> {
+    archive: &'a Archive,
+    range: &'a KeyRange,
+    /// The last revision that is listed, or reported as missing.
+    at: Revision,
+    last: Revision,
+    /// The marks that may date the next changes.
+    marks: VecDeque<Mark>,
+    /// Why the first piece after `at` could not be read.
+    problem: Option<String>,
+    report: Report,
+}
+
+impl Reader<'_> {
+    fn run(&mut self, mut line: Line) -> Result<(), Failure> {
+        self.read_earlier_marks(&line);
+        let mut listings = 0;
+        loop {
+            let before = self.at;
+            if self.read(&line, listings == LISTINGS_MAX)? {
+                break;
+            }
+            listings = if self.at > before { 0 } else { listings + 1 };
+            line = listed_again(self.archive, &line)?;
+        }
+        self.skip_to(self.last)
+    }
+
+    /// A writer that catches up gets the marks with its first frame, long before their changes.
+    fn read_earlier_marks(&mut self, line: &Line) {
+        let earlier = line.distinct_pieces().into_iter().rev().filter(|piece| piece.to.revision <= self.at);
+        for piece in earlier {
+            let Some(Ok(frames)) = self.archive.read(&[piece]).next() else { return };
+            for frame in frames.iter().rev() {
+                if frame.until == frame.revision {
+                    return;
+                }
+                frame.marks.iter().rev().for_each(|mark| self.marks.push_front(*mark));
+            }
+        }
+    }
+
+    /// Returns false if a new listing may find a piece that is missing, unless this one `is_final`.
+    fn read(&mut self, line: &Line, is_final: bool) -> Result<bool, Failure> {
+        // Merged pieces are not the only ones, because the small ones may replace a damaged one.
+        let is_wanted = |piece: &&File| {
+            piece.from.revision < piece.to.revision
+                && self.at < piece.to.revision
+                && piece.from.revision < self.last
+        };
+        let pieces = Vec::from_iter(line.pieces.iter().filter(is_wanted));
+        let mut progress = ProgressLine::new();
+        for (piece, frames) in pieces.iter().zip(self.archive.read(&pieces)) {
+            if self.at >= self.last || self.report.is_cut() {
+                break;
+            }
+            match frames {
+                _ if piece.to.revision <= self.at => {}
+                Ok(frames) => self.add_piece(piece, &frames)?,
+                Err(Unread::Failed(failure)) => return Err(failure),
+                Err(Unread::Missing) if !is_final => return Ok(false),
+                Err(unread) => {
+                    self.problem.get_or_insert_with(|| unread.describe(piece));
+                }
+            }
+            self.report.flush()?;
+            // On a terminal, the progress would get between the changes.
+            if !progress.is_terminal && progress.is_due() {
+                progress.show(&format!("Reading changes: revision {} of {}", self.at, self.last));
+            }
+        }
+        Ok(true)
+    }
+
+    fn add_piece(&mut self, piece: &File, frames: &[Frame]) -> Result<(), Failure> {
+        for frame in frames {
+            let newest = self.marks.back().map_or(self.at, |mark| mark.revision);
+            self.marks.extend(frame.marks.iter().filter(|mark| mark.revision > newest));
+            let until = frame.until.min(self.last);
+            if until <= self.at {
+                continue;
+            }
+            let changes = match self.changes_in(frame) {
+                Ok(changes) => changes,
+                Err(error) => {
+                    self.problem.get_or_insert_with(|| Unread::Damaged(error.to_string()).describe(piece));
+                    continue;
+                }
+            };
+            self.skip_to(frame.after.min(until))?;
+            for KeyChange { kv, deleted, .. } in changes {
+                self.forget_marks_before(kv.mod_revision);
+                // A change that has no mark yet is about as old as its frame.
+                let millis = self.marks.front().map_or(frame.millis, |mark| mark.millis);
+                self.report.add(&Change { version: kv, is_deletion: deleted, millis: Some(millis) })?;
+            }
+            self.forget_marks_before(until + 1);
+            self.at = until;
+            self.problem = None;
+        }
+        Ok(())
+    }
+
+    /// The wanted changes after `at`. With shards, several pages may have parts of a revision.
+    fn changes_in(&self, frame: &Frame) -> Result<Vec<KeyChange>, StoreError> {
+        let mut changes = Vec::new();
+        for page in &frame.pages {
+            let page = CopyPage::of(page)?.between(self.at, frame.until.min(self.last));
+            changes.extend(page.changes().filter(|change| self.range.contains(&change.kv.key)));
+        }
+        changes.sort_by_key(|change| (change.kv.mod_revision, change.sub_revision));
+        Ok(changes)
+    }
+
+    fn forget_marks_before(&mut self, revision: Revision) {
+        self.marks.drain(..self.marks.partition_point(|mark| mark.revision < revision));
+    }
+
+    /// Reports the revisions up to this one as a gap, if they are not listed.
+    fn skip_to(&mut self, revision: Revision) -> Result<(), Failure> {
+        if self.at < revision && !self.report.is_cut() {
+            let cause = self.problem.take().unwrap_or_else(|| "no piece has these changes".to_owned());
+            self.report.add_gap(self.at + 1..=revision, &cause)?;
+            self.at = revision;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,173 @@
+//! Lists the changes in a cluster's history.
+
+use synod_api::etcdserverpb::StatusRequest;
+use synod_api::mvccpb::Event;
+use synod_api::mvccpb::event::EventType;
+use synod_cli_support::{Exit, Failure};
+use synod_client::{Client, call};
+use synod_storage::mvcc::{KeyRange, Revision};
+
+use super::report::{Change, Period, Report, Scope};
+use super::times::Times;
+use super::watch::{Answer, Watch};
+use crate::past::check_order;
+use crate::past::cluster::{Past, version_of};
+
+/// An empty store has revision 1.
+const FIRST_CHANGE: Revision = 2;
+
+pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit, Failure> {
+    let from = match period.from {
+        Some(moment) => Some(past.revision(Some(moment)).await?),
+        None => None,
+    };
+    let last = past.revision(period.to).await?;
+    check_order(from.unwrap_or(last), last)?;
+    let times = Times::open(past.client).await?;
+    // Many versions of etcd lose the deletions of the compacted revision itself.
+    let oldest = (past.oldest().await? + Revision::from(times.is_none())).max(FIRST_CHANGE);
+    let first = from.map_or(oldest, |from| period.first(from).max(FIRST_CHANGE));
+    let is_compacted = oldest > FIRST_CHANGE;
+    if first < oldest {
+        return Err(past.compacted(first, oldest).await);
+    }
+    if from.is_none() && period.to.is_some() && is_compacted && last < oldest {
+        return Err(past.compacted(last, oldest).await);
+    }
+    let trusts_progress = times.is_some() || reports_progress_in_order(past.client).await;
+    let place = Place { revision: first, events: 0 };
+    let mut reader = Reader { past, times, trusts_progress, last, place, report };
+    if first <= last {
+        reader.run().await?;
+    }
+    let remark = "Earlier revisions are compacted; see --from-backup.";
+    let remark = (from.is_none() && is_compacted).then(|| remark.to_owned());
+    reader.report.finish(Scope { revisions: first..=last, line: None, remark })
+}
+
+/// Whether a server is none of the old versions of etcd whose progress can overtake their events.
+async fn reports_progress_in_order(client: &Client) -> bool {
+    let status = call!(client, Allowed, maintenance.status(StatusRequest {})).await;
+    status.is_ok_and(|status| is_mended(&status.version))
+}
+
+fn is_mended(version: &str) -> bool {
+    let numbers = Vec::from_iter(version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()));
+    match numbers[..] {
+        [3, 4, patch, ..] => patch >= 31,
+        [3, 5, patch, ..] => patch >= 13,
+        [major, minor, ..] => major > 3 || major == 3 && minor > 5,
+        _ => false,
+    }
+}
+
+/// A place among the events of a watch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    revision: Revision,
+    /// The events of that revision that have come.
+    events: u64,
+}
+
+struct Reader<'a> {
+    past: Past<'a>,
+    times: Option<Times<'a>>,
+    /// Otherwise all keys are watched, so that the last revision has an event for certain.
+    trusts_progress: bool,
+    last: Revision,
+    /// The end of what is listed.
+    place: Place,
+    report: Report,
+}
+
+impl Reader<'_> {
+    /// Goes on with another endpoint when a connection breaks.
+    async fn run(&mut self) -> Result<(), Failure> {
+        let mut failures = 0;
+        loop {
+            let before = self.place;
+            match self.follow(failures).await {
+                Err(failure) if failure.exit == Exit::Unreachable => {
+                    failures = if self.place > before { 1 } else { failures + 1 };
+                    if failures > self.past.client.endpoints() {
+                        return Err(
+                            failure.within(&format!("the list ends in revision {}", self.place.revision))
+                        );
+                    }
+                }
+                Err(failure) if !self.trusts_progress && is_denied(&failure) => {
+                    let text = "etcd before 3.4.31 and 3.5.13 needs the permission to read all keys for this";
+                    return Err(failure.within(text));
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn follow(&mut self, endpoint: usize) -> Result<(), Failure> {
+        let watched = if self.trusts_progress { self.past.range.clone() } else { KeyRange::all() };
+        let mut watch = Watch::open(self.past.client, endpoint, &watched, self.place.revision).await?;
+        // A watch begins with a whole revision, of which a part may be listed already.
+        let mut at = Place { events: 0, ..self.place };
+        loop {
+            match watch.next().await? {
+                Answer::Events { events, is_fragment } => {
+                    for event in events {
+                        self.take(event, &mut at).await?;
+                        if at.revision > self.last || self.report.is_cut() {
+                            return Ok(());
+                        }
+                    }
+                    if at.revision == self.last && !is_fragment {
+                        return Ok(());
+                    }
+                    self.report.flush()?;
+                }
+                Answer::Progress(revision) if self.trusts_progress && revision >= self.last => return Ok(()),
+                Answer::Progress(_) => {}
+                Answer::Compacted(oldest) => return Err(self.past.compacted(at.revision, oldest).await),
+            }
+        }
+    }
+
+    /// Lists the event after the place `at`, if it is new and wanted.
+    async fn take(&mut self, event: Event, at: &mut Place) -> Result<(), Failure> {
+        let is_deletion = event.r#type() == EventType::Delete;
+        let version = version_of(event.kv.unwrap_or_default());
+        if version.mod_revision > at.revision {
+            *at = Place { revision: version.mod_revision, events: 0 };
+        }
+        at.events += 1;
+        if *at <= self.place || at.revision > self.last {
+            return Ok(());
+        }
+        if self.past.range.contains(&version.key) {
+            let millis = match &mut self.times {
+                Some(times) => times.of(at.revision).await?,
+                None => None,
+            };
+            self.report.add(&Change { version, is_deletion, millis })?;
+        }
+        self.place = *at;
+        Ok(())
+    }
+}
+
+fn is_denied(failure: &Failure) -> bool {
+    failure.message.as_deref().is_some_and(|text| text.ends_with(synod_client::errors::PERMISSION_DENIED))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_progress_of_mended_versions_counts() {
+        for version in ["3.4.31", "3.5.13", "3.6.0-rc.1", "3.10.0", "4.0.0"] {
+            assert!(is_mended(version), "{version}");
+        }
+        for version in ["3.3.27", "3.4.30", "3.5.12", "3.5", ""] {
+            assert!(!is_mended(version), "{version}");
+        }
+    }
+}
