@@ -1,6 +1,9 @@
 # Alerts for Prometheus. Add this file to `rule_files`, and scrape /metrics of every member in a job
 # named "synod". With another name, replace that label here: it tells Synod's members from etcd's.
 #
+# The rules for the writer of a backup need its --metrics-file, which node_exporter can publish.
+# Delete that file when the backup has ended for good.
+#
 # In the rules for moves, phase 1 is the first copy, 5 is leading, and 7 is a finished move.
 groups:
   - name: synod-members
@@ -125,6 +128,52 @@ groups:
         annotations:
           summary: "A continuous backup is more than a minute old."
           description: "Run `synod backup status`. See docs/operate/backup.md."
+      - alert: SynodBackupWriterSilent
+        expr: synod_backup_silence_seconds > 180
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The writer of a continuous backup no longer reports to the cluster."
+          description: "Start `synod backup run`, or read its log. See docs/operate/backup.md."
+  - name: synod-backup-writer
+    rules:
+      - alert: SynodBackupNotRestorable
+        expr: synod_backup_writer_restorable == 0
+        # The first snapshot of a large cluster takes a while.
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} lacks a usable snapshot, or cannot take a new one."
+          description: "`synod backup status` shows the writer's last error. See docs/operate/backup.md."
+      - alert: SynodBackupTargetBehind
+        expr: time() - synod_backup_writer_last_moment_timestamp_seconds > 300 and synod_backup_writer_last_moment_timestamp_seconds > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last moment in the backup of {{ $labels.instance }} is more than five minutes old."
+          description: "Check that the writer runs, and reaches the cluster and the target. See docs/operate/backup.md."
+      - alert: SynodBackupSnapshotOld
+        # Twice the default of --snapshot-every.
+        expr: time() - synod_backup_writer_snapshot_timestamp_seconds > 2 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has no snapshot from the last two days."
+          description: "`synod backup status` shows the writer's last error. See docs/operate/backup.md."
+      - alert: SynodBackupNotVerified
+        expr: time() - synod_backup_writer_verified_timestamp_seconds > 86400
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has missed its daily verification."
+          description: "Run `synod backup verify TARGET --newest` each day. See docs/operate/backup.md."
+      - alert: SynodBackupKeepsFailing
+        expr: increase(synod_backup_writer_failures_total[15m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The writer at {{ $labels.instance }} has failed again and again for an hour."
+          description: "`synod backup status` shows its last error. See docs/operate/backup.md."
   - name: synod-shards
     rules:
       - alert: SynodShardsUnavailable

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::backup::start_backup;
 use crate::machine::{Machine, wait_for};
 use crate::shards::start_four;
 
@@ -24,6 +25,7 @@ fn every_metric_of_the_alerts_exists() {
     let single = Machine::new();
     let tls = "--peer-cert-file member.crt --peer-key-file member.key --peer-trusted-ca-file ca.crt";
     let _member = single.serve("", &format!("{tls} --audit-log audit.log"));
+    let _writer = start_backup(&single, "b --metrics-file writer.prom");
     single.http("CLIENT", "POST /v3/maintenance/alarm", r#"{"action":"ACTIVATE","alarm":"NOSPACE"}"#);
     let divided = Machine::new();
     let mut members = start_four(&divided);
@@ -35,6 +37,7 @@ fn every_metric_of_the_alerts_exists() {
         // Only the leader counts the shards that wait.
         divided.run(LEAD);
         let metrics = [&single, &divided].map(|machine| machine.http("CLIENT", "GET /metrics", "")).concat();
+        let metrics = single.run("cat writer.prom").1 + &metrics;
         let declared = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
         let declared: BTreeSet<&str> = declared.collect();
         let missing = Vec::from_iter(used.difference(&declared));
