@@ -78,11 +78,14 @@ impl fmt::Display for Setback {
         write!(
             f,
             "the leader's clock had gone back by {} s at revision {}, so no revision is known for this \
-             time: give a revision, or a time before @{}",
+             time: give a revision",
             self.last_dropped_millis.saturating_sub(self.millis) / 1_000,
-            self.revision,
-            self.millis / 1_000
-        )
+            self.revision
+        )?;
+        if self.kept_revision > 0 {
+            write!(f, ", or a time before @{}", self.millis / 1_000)?;
+        }
+        Ok(())
     }
 }
 
