@@ -79,24 +79,14 @@ impl Archive {
 
     /// The frames of each piece.
     pub fn read<'a>(&'a self, pieces: &'a [&File]) -> impl Iterator<Item = Result<Vec<Frame>, Unread>> {
-        let fetch = |file: &&File| {
-            let (target, identities, file) =
-                (self.target.clone(), Arc::clone(&self.identities), File::clone(file));
-            self.runtime.spawn(async move {
-                let bytes =
-                    match async { target.store().get(&file.path.as_str().into()).await?.bytes().await }.await
-                    {
-                        Err(object_store::Error::NotFound { .. }) => return Err(Unread::Missing),
-                        bytes => bytes.map_err(|error| Unread::Failed(target.failure(error)))?,
-                    };
-                decode(&file, bytes, &identities)
-            })
+        let start = |file: &&File| {
+            self.runtime.spawn(fetch(self.target.clone(), File::clone(file), Arc::clone(&self.identities)))
         };
-        let mut fetched = stream::iter(pieces).map(fetch).buffered(PIECES_AHEAD);
-        let failed =
-            |error: tokio::task::JoinError| Err(Unread::Failed(Failure::internal(error.to_string())));
-        std::iter::from_fn(move || self.runtime.block_on(fetched.next()))
-            .map(move |it| it.unwrap_or_else(failed))
+        let mut fetched = stream::iter(pieces).map(start).buffered(PIECES_AHEAD);
+        std::iter::from_fn(move || {
+            let joined = self.runtime.block_on(fetched.next())?;
+            Some(joined.unwrap_or_else(|error| Err(Unread::Failed(Failure::internal(error.to_string())))))
+        })
     }
 
     /// The words for each part that a snapshot lacks, from its `list`.
@@ -153,16 +143,26 @@ pub fn damaged_snapshot(file: &File, error: &dyn std::fmt::Display) -> Failure {
     Failure::refused(format!("{} is damaged ({error})", file.path))
 }
 
+async fn fetch(target: Target, file: File, identities: Arc<Identities>) -> Result<Vec<Frame>, Unread> {
+    let unread = |error| match error {
+        object_store::Error::NotFound { .. } => Unread::Missing,
+        error => Unread::Failed(target.failure(error)),
+    };
+    let object = target.store().get(&file.path.as_str().into()).await.map_err(unread)?;
+    let bytes = object.bytes().await.map_err(unread)?;
+    decode(&file, bytes, &identities)
+}
+
 fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<Frame>, Unread> {
     if file.is_encrypted() {
         let mut plain = Vec::new();
         match identities.open(&bytes[..]).and_then(|mut it| it.read_to_end(&mut plain)) {
+            Ok(_) => bytes = plain.into(),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(Unread::Damaged(format!("{error}, or else its header has changed")));
             }
-            read => read.map_err(|error| Unread::Damaged(error.to_string()))?,
-        };
-        bytes = plain.into();
+            Err(error) => return Err(Unread::Damaged(error.to_string())),
+        }
     }
     piece::decode(&file.path, &bytes).map_err(|problem| Unread::Damaged(problem.to_owned()))
 }
@@ -178,7 +178,8 @@ impl Read for Download<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let Download { archive: Archive { target, runtime, .. }, file, at, part } = self;
         if part.is_empty() && *at < file.bytes {
-            let (path, range) = (file.path.as_str().into(), *at..file.bytes.min(*at + PART_BYTES));
+            let path = file.path.as_str().into();
+            let range = *at..file.bytes.min(*at + PART_BYTES);
             *at = range.end;
             let failed = |error| {
                 // These answers concern one file, so another snapshot may still be read.

@@ -40,8 +40,22 @@ pub struct Follower<'w> {
     stored_at: Instant,
     /// The time up to which the pieces have all revisions.
     complete_millis: u64,
-    /// The beginning, the paths and the frames of the pieces since the last merge.
-    small: (Position, Vec<String>, Vec<u8>),
+    small: SmallPieces,
+}
+
+/// The pieces since the last merge.
+#[derive(Default)]
+struct SmallPieces {
+    from: Position,
+    paths: Vec<String>,
+    /// Their encoded frames, one after the other.
+    frames: Vec<u8>,
+}
+
+/// A piece in the target.
+struct Stored {
+    path: String,
+    bytes: u64,
 }
 
 /// The failure of a step that is repeated, or the end of the line.
@@ -67,7 +81,7 @@ impl<'w> Follower<'w> {
             listed_at: Instant::now(),
             stored_at: Instant::now(),
             complete_millis: writer.record.borrow().saved_millis,
-            small: Default::default(),
+            small: SmallPieces::default(),
         }
     }
 
@@ -75,7 +89,8 @@ impl<'w> Follower<'w> {
     pub async fn run(&mut self, is_stopping: &Cell<bool>) -> End {
         let mut trouble = Trouble::default();
         loop {
-            let (next, is_last) = (Instant::now() + self.writer.job.arguments.every, is_stopping.get());
+            let next = Instant::now() + self.writer.job.arguments.every;
+            let is_last = is_stopping.get();
             let result = match self.step().await {
                 Ok(true) if is_last => return End::Stopped,
                 Ok(is_current) => Ok(is_current),
@@ -109,8 +124,7 @@ impl<'w> Follower<'w> {
                 let text = "the cluster has compacted changes that the backup lacks, so it has a gap";
                 tracing::warn!(revision, "{text}");
                 self.writer.job.note_error(text);
-                (self.position, self.leases, self.wanted.users) = (None, None, None);
-                self.small = Default::default();
+                self.forget_pieces();
                 return Ok(false);
             }
             Err(failure) if failure.message.as_deref() == Some(FUTURE_REVISION) => {
@@ -142,19 +156,30 @@ impl<'w> Follower<'w> {
             self.store(&frame, millis).await?;
         }
         self.complete_millis = millis;
-        let (saved, users) = (frame.until, self.wanted.users.unwrap_or_default());
-        let (record, has_snapshot) = (self.writer.record.borrow().clone(), self.writer.is_sound());
-        if (record.saved, record.users, record.has_snapshot) != (saved, users, has_snapshot) {
+        let saved = frame.until;
+        let users = self.wanted.users.unwrap_or_default();
+        let has_snapshot = self.writer.is_sound();
+        let record = self.writer.record.borrow().clone();
+        if record.saved != saved || record.users != users || record.has_snapshot != has_snapshot {
             self.report(Record { saved, users, saved_millis: millis, has_snapshot, ..record }).await?;
         }
         self.merge(millis).await?;
         Ok(is_current)
     }
 
+    /// After a gap, the next piece must not build on the earlier ones, or be merged with them.
+    fn forget_pieces(&mut self) {
+        self.position = None;
+        self.leases = None;
+        self.wanted.users = None;
+        self.small = SmallPieces::default();
+    }
+
     /// Checks that the cluster's record is this writer's. If `record` is news, it replaces that
     /// first.
     async fn report(&self, record: Record) -> Result<(), Halt> {
-        let (least, is_news) = (self.writer.record.borrow().fetched, *self.writer.record.borrow() != record);
+        let least = self.writer.record.borrow().fetched;
+        let is_news = *self.writer.record.borrow() != record;
         let change = is_news.then(|| RecordChange::Report(record.clone(), least));
         let records = cluster::records(&self.client, change).await?;
         match records
@@ -178,36 +203,39 @@ impl<'w> Follower<'w> {
 
     async fn store(&mut self, frame: &Frame, millis: u64) -> Result<(), Failure> {
         let from = self.position.unwrap_or(Position { revision: frame.after, index: frame.index });
-        let (to, encoded) =
-            (Position { revision: frame.until, index: frame.index }.join(from), frame.to_bytes());
-        let (path, bytes) = self.put(from, to, millis, &encoded).await?;
-        if self.position.replace(to).is_none() {
+        let to = Position { revision: frame.until, index: frame.index }.join(from);
+        let encoded = frame.to_bytes();
+        let Stored { path, bytes } = self.put(from, to, millis, &encoded).await?;
+        if self.position.is_none() {
             self.writer.unbroken_since.set(Some(from));
         }
+        self.position = Some(to);
         self.writer.later_bytes.update(|sum| sum + bytes);
         self.stored_at = Instant::now();
         self.wanted.marked = frame.marks.last().map_or(self.wanted.marked.min(frame.until), |it| it.revision);
         self.wanted.users = frame.users.as_ref().map(|(version, _)| *version).or(self.wanted.users);
         let leases = self.leases.get_or_insert_default();
-        frame.ended_leases.iter().for_each(|id| _ = leases.remove(id));
-        leases.extend(&frame.leases);
-        if self.small.1.is_empty() {
-            self.small.0 = from;
+        for id in &frame.ended_leases {
+            leases.remove(id);
         }
-        self.small.1.push(path);
-        self.small.2.extend_from_slice(&encoded);
+        leases.extend(&frame.leases);
+        if self.small.paths.is_empty() {
+            self.small.from = from;
+        }
+        self.small.paths.push(path);
+        self.small.frames.extend_from_slice(&encoded);
         Ok(())
     }
 
     /// Replaces many small pieces by one, so that a day does not leave 86,400 files.
     async fn merge(&mut self, millis: u64) -> Result<(), Failure> {
-        if self.small.1.len() < MERGED_PIECES && self.small.2.len() < MERGED_BYTES {
+        if self.small.paths.len() < MERGED_PIECES && self.small.frames.len() < MERGED_BYTES {
             return Ok(());
         }
         // After a failure the small pieces stay as they are.
-        let (from, mut paths, frames) = std::mem::take(&mut self.small);
+        let SmallPieces { from, mut paths, frames } = std::mem::take(&mut self.small);
         if let Some(to) = self.position.filter(|_| paths.len() >= MERGED_PIECES_MIN) {
-            let (merged, _) = self.put(from, to, millis, &frames).await?;
+            let merged = self.put(from, to, millis, &frames).await?.path;
             paths.retain(|path| *path != merged);
             let target = self.writer.job.target.clone();
             tokio::spawn(async move {
@@ -222,20 +250,14 @@ impl<'w> Follower<'w> {
         Ok(())
     }
 
-    /// Returns the piece's path and size.
-    async fn put(
-        &self,
-        from: Position,
-        to: Position,
-        millis: u64,
-        frames: &[u8],
-    ) -> Result<(String, u64), Failure> {
+    async fn put(&self, from: Position, to: Position, millis: u64, frames: &[u8]) -> Result<Stored, Failure> {
         let Writer { line, job: Job { target, recipients, .. }, .. } = self.writer;
-        let (path, mut sealer) =
-            (line.piece_path(from, to, millis, self.writer.is_encrypted()), Sealer::new(recipients));
-        let mut bytes = sealer.add(&piece::encode(&path, frames));
-        bytes.extend(sealer.finish());
-        let size = bytes.len() as u64;
-        target.put(&path, bytes).await.map(|()| (path, size))
+        let path = line.piece_path(from, to, millis, self.writer.is_encrypted());
+        let mut sealer = Sealer::new(recipients);
+        let mut sealed = sealer.add(&piece::encode(&path, frames));
+        sealed.extend(sealer.finish());
+        let bytes = sealed.len() as u64;
+        target.put(&path, sealed).await?;
+        Ok(Stored { path, bytes })
     }
 }

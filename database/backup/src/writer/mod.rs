@@ -210,11 +210,10 @@ impl Writer<'_> {
         let own = self.record.borrow().clone();
         let is_kept = |(it, _): &(Record, _)| it.writer == own.writer && it.fetched >= own.fetched;
         let records = cluster::records(self.job.client, None).await?;
-        records
-            .iter()
-            .any(is_kept)
-            .then_some(())
-            .ok_or_else(|| Failure::refused("the cluster has lost the backup's record"))
+        if !records.iter().any(is_kept) {
+            return Err(Failure::refused("the cluster has lost the backup's record"));
+        }
+        Ok(())
     }
 }
 
@@ -230,9 +229,10 @@ impl Trouble {
     async fn report(&mut self, job: Job<'_>, result: Result<(), Failure>) {
         match result {
             Ok(()) => {
-                if std::mem::take(self).warned_at.is_some() {
+                if self.warned_at.is_some() {
                     tracing::info!("the backup works again");
                 }
+                *self = Trouble::default();
             }
             Err(failure) => {
                 let text = failure.message.unwrap_or_default();

@@ -27,6 +27,12 @@ const LATER_BYTES_MIN: u64 = 1 << 30;
 const REST_FACTOR: u32 = 4;
 const PRUNE_EVERY: Duration = Duration::from_secs(3_600);
 
+/// What the name of a snapshot says.
+struct Name {
+    at: Position,
+    millis: u64,
+}
+
 impl Writer<'_> {
     /// Runs until it is dropped.
     pub(super) async fn upkeep(&self) -> End {
@@ -35,19 +41,25 @@ impl Writer<'_> {
     }
 
     async fn save_snapshots_and_hashes(&self) -> End {
-        let (mut trouble, mut hashed_at) = (Trouble::default(), None::<Instant>);
+        let mut trouble = Trouble::default();
+        let mut hashed_at: Option<Instant> = None;
         loop {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
-            let result = if self.unbroken_since.get().is_none() || self.brake.borrow().holds(Instant::now()) {
+            if self.unbroken_since.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
-            } else if self.is_snapshot_due() {
+            }
+            let result = if self.is_snapshot_due() {
                 hashed_at = None;
                 let saved = self.save_snapshot().await;
                 self.failed_snapshots.update(|count| if saved.is_ok() { 0 } else { count + 1 });
                 saved
             } else if hashed_at.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every) {
-                self.save_hash().await.inspect(|()| hashed_at = Some(Instant::now()))
+                let saved = self.save_hash().await;
+                if saved.is_ok() {
+                    hashed_at = Some(Instant::now());
+                }
+                saved
             } else {
                 continue;
             };
@@ -71,9 +83,10 @@ impl Writer<'_> {
     async fn save_snapshot(&self) -> Result<(), Failure> {
         // Another member is tried after a failure, since this one may be damaged.
         let first = synod_transport::random() as usize % self.job.client.endpoints();
-        let ((_, channel), mut upload) = (self.job.client.connect(first).await?, None);
-        let (earlier_bytes, sent) = (self.later_bytes.get(), self.send_snapshot(channel, &mut upload).await);
-        let sent = match sent {
+        let (_, channel) = self.job.client.connect(first).await?;
+        let earlier_bytes = self.later_bytes.get();
+        let mut upload = None;
+        let sent = match self.send_snapshot(channel, &mut upload).await {
             Ok(snapshot) => self.announce(snapshot).await.map(|()| snapshot),
             failed => failed,
         };
@@ -116,7 +129,9 @@ impl Writer<'_> {
         let due_at = Instant::now() + self.job.arguments.snapshot_every;
         // The member has applied this index, and all that was committed before.
         let index = cluster::present(channel.clone()).await?.index;
-        let (mut sealer, mut beginning, mut bytes) = (Sealer::new(self.job.recipients), Vec::new(), 0);
+        let mut sealer = Sealer::new(self.job.recipients);
+        let mut beginning = Vec::new();
+        let mut bytes = 0;
         let mut named = None;
         let write = async |part: &[u8]| {
             if let Some(upload) = upload.as_mut() {
@@ -133,13 +148,15 @@ impl Writer<'_> {
                 let parts = self.job.target.upload(&path).await?;
                 let sealed = sealer.add(&beginning);
                 bytes += sealed.len() as u64;
-                upload.insert(WriteMultipart::new_with_chunk_size(parts, PART_BYTES)).write(&sealed);
-                named = Some((at, millis));
+                let mut begun = WriteMultipart::new_with_chunk_size(parts, PART_BYTES);
+                begun.write(&sealed);
+                *upload = Some(begun);
+                named = Some(Name { at, millis });
             }
             Ok(())
         };
         let left_out = download(channel.clone(), Form::Synod, None, write).await?;
-        let Some(((at, millis), upload)) = named.zip(upload.as_mut()) else {
+        let Some((Name { at, millis }, upload)) = named.zip(upload.as_mut()) else {
             return Err(Failure::refused("expected a snapshot from the member, found only its beginning"));
         };
         let end = sealer.finish();
@@ -185,7 +202,8 @@ impl Writer<'_> {
         let Some(line) = lines.iter().find(|line| line.id == self.line.id) else { return Ok(()) };
         let Some(newest) = line.snapshots.last() else { return Ok(()) };
         let own_time = now_millis();
-        let cluster_time = self.time(self.job.client.connect(0).await?.1).await?;
+        let (_, channel) = self.job.client.connect(0).await?;
+        let cluster_time = self.time(channel).await?;
         // Two clocks must agree that a file is old, or that it is from the future.
         let since = own_time.min(cluster_time).saturating_sub(self.settings.keep_millis);
         let expired = line.expired(since, own_time.max(cluster_time));
