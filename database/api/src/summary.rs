@@ -7,6 +7,7 @@
 //! A server without the extension skips the request's field, and its response lacks these fields.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::etcdserverpb::FullStatusResponse;
 use crate::observers::ListResponse;
@@ -102,11 +103,11 @@ pub const SCRUBBING: &str = "synod: the only voter is reading its store for dama
 
 /// A continuous backup that is older than this is in trouble.
 #[doc(hidden)]
-pub const BACKUP_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+pub const BACKUP_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The writer of a backup counts as dead if it has not reported for longer than this.
 #[doc(hidden)]
-pub const WRITER_SILENCE_MAX: std::time::Duration = std::time::Duration::from_secs(180);
+pub const WRITER_SILENCE_MAX: Duration = Duration::from_secs(180);
 
 /// A member's view of the replicas of a divided keyspace, and of the planner.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
