@@ -1,5 +1,5 @@
-//! The commands `synod backup`, `history`, `diff` and `undo`, and restores from a continuous backup.
-//! This crate only serves the program, and offers no API.
+//! The commands `synod backup`, `history`, `diff` and `undo`, and restores from a continuous
+//! backup. This crate only serves the program, and offers no API.
 //!
 //! # How it works
 //! The writer is a client of the cluster, so a slow target cannot slow a member. About once a

@@ -22,7 +22,7 @@ pub struct Period {
 }
 
 impl Period {
-    /// The first revision to show, if `--from` has led to this one. A time comes after its revision.
+    /// The first revision to show, if `--from` has led to this one. A time is after its revision.
     pub fn first(self, from: Revision) -> Revision {
         from + Revision::from(matches!(self.from, Some(Moment::Time(_))))
     }

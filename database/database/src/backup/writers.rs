@@ -1,8 +1,8 @@
 //! What the writers of backups say about themselves.
 //!
 //! A writer sends its state now and then, so the members also notice its end while the cluster is
-//! idle. The state travels as a report of progress that fits no record. For earlier versions such an
-//! entry has no effect, so it needs no format level, and leaves the way back to them open.
+//! idle. The state travels as a report of progress that fits no record. For earlier versions such
+//! an entry has no effect, so it needs no format level, and leaves the way back to them open.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
