@@ -402,9 +402,10 @@ impl MoveState {
     }
 
     /// Whether a copy that does not follow may be forced to lead. A stale copy of a sound etcd may
-    /// not: it lacks changes that this cluster has acknowledged, and etcd still has.
+    /// not: it can be wrong, or lack hours of changes that this cluster has acknowledged.
     pub fn may_lead_while_stale(&self) -> bool {
-        self.phase.passes_reads_on() && self.has_last_copy() && (self.is_standby || self.parting().is_some())
+        let is_worth_it = self.is_standby || self.parting().is_some() || self.has_fallen_behind();
+        self.phase.passes_reads_on() && self.has_last_copy() && is_worth_it
     }
 
     /// Whether this cluster was a standby, and has taken over without its primary's answer.

@@ -21,6 +21,8 @@ use crate::format::Format;
 
 /// What etcd answers to Synod's own service.
 const UNKNOWN_SERVICE: &str = "unknown service";
+/// What 0.1.4 answers to an order that it does not know, without a move and with one.
+const UNKNOWN_ORDER: [&str; 2] = ["this cluster follows no etcd", "expected the phase"];
 
 /// The steps after `check`.
 #[derive(Debug, clap::Subcommand)]
@@ -116,6 +118,11 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
             }
             match order(FENCE, false, false).await {
                 Err(failure) if is_etcd(&failure) => return fence_etcd(context, &client).await,
+                Err(failure) if UNKNOWN_ORDER.iter().any(|words| says(&failure, words)) => {
+                    return Err(Failure::refused(
+                        "a fence by hand needs Synod 0.1.5; stop that cluster instead",
+                    ));
+                }
                 response => response,
             }
         }
@@ -159,7 +166,11 @@ fn parse(json: &str) -> Result<Value, Failure> {
 }
 
 fn is_etcd(failure: &Failure) -> bool {
-    failure.message.as_ref().is_some_and(|message| message.contains(UNKNOWN_SERVICE))
+    says(failure, UNKNOWN_SERVICE)
+}
+
+fn says(failure: &Failure, words: &str) -> bool {
+    failure.message.as_ref().is_some_and(|message| message.contains(words))
 }
 
 async fn state(client: &Client, with_clients: bool) -> Result<StateResponse, Failure> {
@@ -292,12 +303,20 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     rows.extend(
         state["order"].as_str().map(|phase| ("order", format!("the leader is preparing the phase {phase}"))),
     );
+    if let Some(revision) = state["last_copy_revision"].as_u64() {
+        let text = format!(
+            "the whole copy of revision {revision} is kept\n\
+             If {source} is lost for good, `synod move switch --force` leads with it"
+        );
+        rows.push(("last copy", text));
+    }
     let before_problems = rows.len();
     rows.extend(notes);
     if state["is_current"] == false {
         rows.push(("member", "it has no leader, so all this may be out of date".to_owned()));
     }
-    let is_in_step =
-        rows.len() == before_problems && state["behind"].is_u64() && state["equal_revision"].is_u64();
+    // 0.1.4 does not say it.
+    let is_sound = state["is_in_step"].as_bool().unwrap_or(state["equal_revision"].is_u64());
+    let is_in_step = is_sound && rows.len() == before_problems && state["behind"].is_u64();
     (rows, is_in_step)
 }

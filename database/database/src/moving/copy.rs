@@ -27,6 +27,14 @@ const TOPIC: &str = "copy";
 /// The units of time between two watches of a stale copy. For each, etcd reads all later revisions.
 const WATCH_UNITS: u32 = 60;
 
+/// What a leader keeps from one attempt to the next.
+struct Attempts {
+    /// The id for a move that begins. Each further one would leave a witness at a primary.
+    id: u32,
+    /// The last time at which a stale copy was compared with the source's history.
+    watched_at: Option<Mono>,
+}
+
 /// What a new copy records of its source.
 struct Origin {
     /// The id of the move.
@@ -41,12 +49,12 @@ struct Origin {
 pub(super) async fn run(host: &impl Host) {
     let (unit, leader) = (host.config().unit, || Leader { host, stage: host.progress().state.stage });
     let copy = async {
-        let mut watched_at = None;
+        let mut attempts = Attempts { id: host.entropy() as u32, watched_at: None };
         loop {
             let (mut leader, began) = (leader(), host.now());
             // The time of the first attempt includes the wait for the other members.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
-            let result = leader.copy(&mut watched_at).await;
+            let result = leader.copy(&mut attempts).await;
             // In other phases, a lasting failure makes the copy stale.
             let is_lasting =
                 result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
@@ -113,10 +121,9 @@ async fn record_watch(
 }
 
 impl<H: Host> Leader<'_, H> {
-    /// `watched_at` is the last time at which a stale copy was compared with the source's history.
-    async fn copy(&mut self, watched_at: &mut Option<Mono>) -> Result<(), MoveError> {
+    async fn copy(&mut self, attempts: &mut Attempts) -> Result<(), MoveError> {
         if !self.progress()?.state.has_fallen_behind() {
-            self.copy_snapshot_and_spool(watched_at).await?;
+            self.copy_snapshot_and_spool(attempts).await?;
         }
         let unit = self.host.config().unit;
         let feed = self.repeat("feed", unit / 10, || self.feed());
@@ -125,15 +132,18 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    async fn copy_snapshot_and_spool(&mut self, watched_at: &mut Option<Mono>) -> Result<(), MoveError> {
+    async fn copy_snapshot_and_spool(&mut self, attempts: &mut Attempts) -> Result<(), MoveError> {
         let own = self.progress()?;
         self.check_not_parted()?;
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
             // No feed would notice a restore, and the compaction would then cost the last copy.
             self.source_revision().await?;
-            if watched_at.is_none_or(|at| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS) {
+            if attempts
+                .watched_at
+                .is_none_or(|at| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS)
+            {
                 self.check_same_history().await?;
-                *watched_at = Some(self.host.now());
+                attempts.watched_at = Some(self.host.now());
             }
             let text = format!(
                 "a new copy begins when {} is compacted beyond revision {}",
@@ -147,6 +157,8 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Obstacle(text.to_owned()));
         }
         self.check_copy_is_spare().await?;
+        // If this fails, the source is spared a snapshot.
+        self.save_copy().await?;
         let status = self.source().status().await?;
         // This waits until all members can read the entries of a move.
         let text = "the leader is downloading a snapshot".to_owned();
@@ -155,7 +167,7 @@ impl<H: Host> Leader<'_, H> {
         let revision = self.source_revision().await?;
         let recording = record(self.host, revision, &spool);
         let copied = async {
-            let origin = self.origin(status, revision).await?;
+            let origin = self.origin(attempts.id, status, revision).await?;
             self.copy_snapshot(origin).await?;
             self.note(TOPIC, "the snapshot is copied, and the later revisions follow".to_owned()).await;
             self.drain(&spool).await
@@ -164,9 +176,14 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// A new standby leaves its witness before the snapshot, which is then of the same history.
-    async fn origin(&self, status: SourceStatus, revision: Revision) -> Result<Origin, MoveError> {
+    async fn origin(
+        &self,
+        new_id: u32,
+        status: SourceStatus,
+        revision: Revision,
+    ) -> Result<Origin, MoveError> {
         let state = self.progress()?.state;
-        let id = if state.phase == Phase::Idle { self.host.entropy() as u32 } else { state.id };
+        let id = if state.phase == Phase::Idle { new_id } else { state.id };
         let is_standby =
             if state.phase == Phase::Idle { self.host.config().is_standby } else { state.is_standby };
         let witness = match is_standby && !state.has_last_copy() {

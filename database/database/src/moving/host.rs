@@ -20,6 +20,8 @@ use crate::node::{Refusal, Reply};
 
 /// What a primary answers to a step that it does not know. 0.1.4 has the same words.
 pub(super) const UNKNOWN_STEP: &str = "the standby has a newer version than the primary";
+/// What is said of a member that keeps an entry out of the log.
+pub(super) const OLDER_MEMBER: &str = "has not started, or runs an older version";
 
 /// The settings of a move.
 #[derive(Clone, Copy, Debug)]
@@ -414,7 +416,7 @@ pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), M
             Reply::Refused(Refusal::TooLarge) => "it has more than 16 MB".to_owned(),
             Reply::Refused(Refusal::Moving) => return Err(MoveError::Outdated),
             Reply::Refused(Refusal::Outdated(member)) => {
-                let text = format!("member {:x} has not started, or runs an older version", member.0);
+                let text = format!("member {:x} {OLDER_MEMBER}", member.0);
                 return Err(MoveError::Unavailable(text));
             }
             Reply::Denied(error) => {

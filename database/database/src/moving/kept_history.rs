@@ -18,8 +18,8 @@ use crate::move_state::{HISTORY_TOPIC, MoveState, Step};
 
 /// The size of a page, apart from the rest of its last revision.
 const PAGE_BYTES: usize = 1 << 20;
-/// A standby that is silent for longer is probably gone for good.
-const HOLD_TIME_MAX: Duration = Duration::from_secs(6 * 3_600);
+/// A standby that is silent for longer may be gone for good, and can still copy anew.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// Compacted history that waits for a standby.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +41,17 @@ pub struct Room {
     pub is_short: bool,
 }
 
+impl Room {
+    /// Why it is too small for compacted history; `None` if it is not.
+    pub fn shortage(self) -> Option<&'static str> {
+        if self.is_short {
+            return Some("an alarm is raised, or the disk is nearly full");
+        }
+        let is_large = self.quota_bytes > 0 && self.size_bytes > self.quota_bytes / 4 * 3;
+        is_large.then_some("the store has reached three quarters of its quota")
+    }
+}
+
 impl Hold {
     /// The holds that keep compacted history in a view.
     pub fn all<S: Reader>(view: &View<S>) -> Result<Vec<Hold>, StoreError> {
@@ -52,14 +63,9 @@ impl Hold {
     /// Why a hold that has stood still for `age` has to end; `None` if it may go on.
     pub fn reason_to_lapse(state: &MoveState, room: Room, age: Duration) -> Option<&'static str> {
         if state.is_fenced() {
-            Some("this cluster is fenced")
-        } else if room.is_short {
-            Some("an alarm is raised, or the disk is nearly full")
-        } else if room.quota_bytes > 0 && room.size_bytes > room.quota_bytes / 4 * 3 {
-            Some("the store has reached three quarters of its quota")
-        } else {
-            (age > HOLD_TIME_MAX).then_some("the standby has not followed for six hours")
+            return Some("this cluster is fenced");
         }
+        room.shortage().or((age > HOLD_TIME_MAX).then_some("the standby has not followed for an hour"))
     }
 
     /// The entry that ends it.
@@ -69,7 +75,8 @@ impl Hold {
 }
 
 /// Whole revisions from `from` on, also compacted ones. There are none while the store is still
-/// writing the events of a large deletion.
+/// writing the events of a large deletion. They end before revisions that a forced return has skipped,
+/// and those count as compacted.
 pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyChange>, StoreError> {
     let mut cursor = CopyCursor::after(from.saturating_sub(1));
     let mut until = view.revision();
@@ -80,7 +87,7 @@ pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyC
         let page = CopyPage::of(&encoded)?;
         changes.extend(page.changes());
         if page.next == cursor {
-            return Ok(changes);
+            break;
         }
         cursor = page.next;
         bytes += encoded.len();
@@ -88,6 +95,14 @@ pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyC
             until = cursor.complete_up_to().unwrap_or(cursor.oldest_needed()).min(until);
         }
     }
+    let mut last = from;
+    let follows = |change: &&KeyChange| std::mem::replace(&mut last, change.kv.mod_revision) + 1 >= last;
+    let unbroken = changes.iter().take_while(follows).count();
+    if unbroken == 0 && (!changes.is_empty() || cursor.complete_up_to() >= Some(until)) {
+        return Err(StoreError::Compacted { requested: from, compacted: view.compacted() });
+    }
+    changes.truncate(unbroken);
+    Ok(changes)
 }
 
 impl<H: Host> Leader<'_, H> {

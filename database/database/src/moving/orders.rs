@@ -6,7 +6,8 @@ use futures_util::FutureExt as _;
 
 use super::front::{READ_ONLY, limit};
 use super::host::{
-    Exchange, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, propose, race, within,
+    Exchange, Host, MoveError, MoveFlaw, OLDER_MEMBER, Source as _, changes_of, check_replies, propose, race,
+    within,
 };
 use super::leader::Leader;
 use super::primary::{AWAITS_SIGN_OF_LIFE, BY_HAND_EPOCH, FENCED};
@@ -162,10 +163,15 @@ async fn force_stale(host: &impl Host, state: &MoveState) -> Result<(), MoveErro
         return Err(MoveError::Obstacle("the copy is stale".to_owned()));
     }
     leader.check_loss().await?;
+    leader.check_import_has_ended().await?;
     if !state.is_whole() {
         return leader.revert().await;
     }
-    propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await
+    match propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await {
+        // The operator would see only a time-out.
+        Err(MoveError::Unavailable(text)) if text.ends_with(OLDER_MEMBER) => Err(MoveError::Obstacle(text)),
+        result => result,
+    }
 }
 
 /// Lets a primary lead again, although its standby has not handed over, if that is silent.

@@ -27,6 +27,8 @@ pub const FENCED: &str = "this cluster is fenced, because its counterpart leads;
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
 /// The epoch of a fence that an operator has raised. A standby's first one is later.
 pub(super) const BY_HAND_EPOCH: u32 = 0;
+/// The epoch in which a standby calls after its move is finished.
+const FINISHED_EPOCH: u32 = u32::MAX;
 /// No question about the witness has more bytes.
 const QUESTION_BYTES_MAX: usize = 32;
 
@@ -34,6 +36,11 @@ impl Exchange {
     /// A request that only asks for the revision.
     pub fn of(id: u32) -> Exchange {
         Exchange { id, ..Exchange::default() }
+    }
+
+    /// The same from a standby whose move is finished.
+    pub(super) fn of_finished(id: u32) -> Exchange {
+        Exchange { epoch: FINISHED_EPOCH, ..Exchange::of(id) }
     }
 
     /// Whether it may change the primary.
@@ -68,11 +75,10 @@ impl Exchange {
             return obstacle("the primary has shards, so no standby can follow it; use `synod backup`");
         } else if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
-        } else if let Some(other) = state.fenced_by().filter(|other| *other != self.id) {
-            return obstacle(match state.fences[&other].epoch {
-                BY_HAND_EPOCH => "the primary was fenced by hand; `synod move back --force` there lifts that",
-                _ => "another standby has taken over from the primary; follow that one",
-            });
+        }
+        let by_hand = state.fenced_by().filter(|id| state.fences[id].epoch == BY_HAND_EPOCH);
+        if state.fenced_by().is_some_and(|other| other != self.id) && by_hand.is_none() {
+            return obstacle("another standby has taken over from the primary; follow that one");
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
@@ -82,7 +88,7 @@ impl Exchange {
         // Steps that change nothing stay out of the log, so that it keeps its format level.
         steps.retain(|step| match step {
             Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
-            Step::Fence(false) => state.is_fenced(),
+            Step::Fence(false) => state.fenced_by() == Some(self.id),
             &Step::Witness { revision, least, holds_history } => {
                 let is_kin = witness.map(|it| it.revision) >= least && revision <= view.revision();
                 let is_news = |it: witness::Witness| {
@@ -94,7 +100,14 @@ impl Exchange {
             _ => true,
         });
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
-        if state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
+        let takes_over = steps.contains(&Step::Fence(true));
+        if by_hand.is_some() && takes_over {
+            // The standby's fence takes its place, so that the primary can be fed.
+            changes.splice(..0, changes_of(by_hand, BY_HAND_EPOCH + 1, &[Step::Fence(false)]));
+        }
+        // A standby that only follows is no reason to keep a fence by hand.
+        let leads = by_hand.is_none() || takes_over || self.epoch == FINISHED_EPOCH;
+        if leads && state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
             changes.extend(changes_of(None, state.epoch, &[Step::Refuse(String::new())]));
         }
         if changes.is_empty() {

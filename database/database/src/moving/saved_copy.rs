@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::FutureExt as _;
+use synod_storage::mvcc::Revision;
 
-use super::host::{Changes as _, Host, MoveError, MoveFlaw, Progress, SavedCopy as _, race};
+use super::host::{Changes as _, Host, MoveError, MoveFlaw, Progress, SavedCopy as _, propose, race};
 use super::leader::Leader;
 use super::upkeep::lease_steps;
 use crate::move_state::{MoveState, Phase, Step};
@@ -55,22 +56,30 @@ impl<H: Host> Leader<'_, H> {
         if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
             return Ok(());
         }
-        if is_worth_saving(&own.state) {
+        if is_worth_saving(&own.state) && own.state.proofs.saved != Some(own.revision) {
             save(self.host).await?;
-            self.commit(&[Step::Saved(own.revision)]).await?;
+            propose(self.host, self.stage, &[Step::Saved(own.revision)]).await?;
         }
         Ok(())
     }
 
-    /// Lets the cluster lead with this member's saved copy. Fails as outdated if the new copy is
-    /// still growing, since that needs no primary and is the better one.
+    /// Fails as outdated if a new copy is still growing. The leader needs no primary for that, and a
+    /// forced switch should have all of it.
+    pub async fn check_import_has_ended(&self) -> Result<(), MoveError> {
+        let own = self.progress()?;
+        if own.state.phase != Phase::Copying {
+            return Ok(());
+        }
+        let extent = |it: &Progress| (it.state.stage, it.state.next_page, it.revision);
+        let has_grown = self.host.until(|it| extent(it) != extent(&own)).map(|_| Err(MoveError::Outdated));
+        race(has_grown, self.host.sleep(self.host.config().unit * IMPORT_SILENCE_UNITS).map(Ok)).await
+    }
+
+    /// Lets the cluster lead with this member's saved copy.
     pub async fn revert(mut self) -> Result<(), MoveError> {
         let host = self.host;
         let Progress { state, compacted, .. } = self.progress()?;
-        let has_grown =
-            host.until(|it| it.state.next_page != state.next_page || it.state.stage != state.stage);
-        let is_silent = host.sleep(host.config().unit * IMPORT_SILENCE_UNITS);
-        if race(has_grown.map(|_| true), is_silent.map(|()| false)).await {
+        if state.is_whole() {
             return Err(MoveError::Outdated);
         }
         let revision = self.check_saved_copy()?;
@@ -92,7 +101,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// The revision of the cluster's last whole copy. Fails unless this member has saved that.
-    pub fn check_saved_copy(&self) -> Result<i64, MoveError> {
+    pub fn check_saved_copy(&self) -> Result<Revision, MoveError> {
         let revision = self.progress()?.state.saved_revision().ok_or(MoveError::Outdated)?;
         if self.host.saved_copy().revision() != Some(revision) {
             return Err(MoveError::Obstacle(format!(

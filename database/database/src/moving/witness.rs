@@ -18,8 +18,10 @@ use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
 
 const META_WITNESSES: &[u8] = b"standbys";
-/// The most witnesses. Those of standbys that are gone are the first to make room.
-const WITNESSES_MAX: usize = 16;
+/// The most witnesses. Those of copies that have failed are the first to make room, and then the oldest.
+const WITNESSES_MAX: usize = 64;
+/// The name of the standbys' hold on the sweep.
+const HOLDER: &str = "standbys";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Witness {
@@ -29,9 +31,11 @@ pub(crate) struct Witness {
     pub revision: Revision,
     /// Whether the members keep the history from that revision on.
     pub holds_history: bool,
+    /// Whether the standby has come back to it, which it does once its copy is complete.
+    pub is_renewed: bool,
 }
 
-record!(Witness { standby, revision, holds_history });
+record!(Witness { standby, revision, holds_history, is_renewed });
 
 fn witnesses_in(stored: Option<Bytes>) -> Result<Vec<Witness>, StoreError> {
     Ok(decode_stored(stored, "witnesses of standbys")?.unwrap_or_default())
@@ -48,14 +52,17 @@ pub(super) fn find<S: Reader>(view: &View<S>, standby: u32) -> Result<Option<Wit
 }
 
 /// Adds or renews a witness. One that comes late does not replace a newer one.
-pub(crate) fn leave<K: Kv>(store: &mut Store<K>, new: Witness) -> Result<(), StoreError> {
+pub(crate) fn leave<K: Kv>(store: &mut Store<K>, mut new: Witness) -> Result<(), StoreError> {
     let mut witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
-    if witnesses.iter().any(|it| it.standby == new.standby && it.revision > new.revision) {
-        return Ok(());
+    if let Some(place) = witnesses.iter().position(|it| it.standby == new.standby) {
+        if witnesses[place].revision > new.revision {
+            return Ok(());
+        }
+        new.is_renewed |= witnesses.remove(place).is_renewed;
+    } else if witnesses.len() >= WITNESSES_MAX {
+        witnesses.remove(witnesses.iter().rposition(|it| !it.is_renewed).unwrap_or(witnesses.len() - 1));
     }
-    witnesses.retain(|witness| witness.standby != new.standby);
     witnesses.insert(0, new);
-    witnesses.truncate(WITNESSES_MAX);
     store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
     hold_history(store)
 }
@@ -74,8 +81,13 @@ pub(crate) fn lapse<K: Kv>(store: &mut Store<K>, standby: u32, revision: Revisio
 pub(crate) fn hold_history<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     let witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
     let oldest = witnesses.iter().filter(|it| it.holds_history).map(|it| it.revision).min();
-    store.hold_sweep("standbys", oldest);
+    store.hold_sweep(HOLDER, oldest);
     Ok(())
+}
+
+/// Lets the sweep of this member go on, until the witnesses change or it restarts.
+pub(crate) fn drop_holds<K: Kv>(store: &mut Store<K>) {
+    store.hold_sweep(HOLDER, None);
 }
 
 /// Removes all witnesses, because the store begins another history.

@@ -237,6 +237,7 @@ fn a_copy_that_falls_behind_passes_requests_on() {
     assert_eq!(member.run(pin!(member.leader().keep_pace())), Some(Ok(())));
     let state = member.progress().state;
     assert!(state.phase.passes_reads_on() && state.is_whole() && !state.is_in_step(), "{state:?}");
+    assert!(state.may_lead_while_stale(), "etcd may die next");
 }
 
 // Guarantee (cluster): A stale copy notices an etcd that was restored and has passed it.

@@ -86,8 +86,8 @@ fn a_hold_lapses_before_the_store_is_full() {
         let room = Room { size_bytes, quota_bytes, is_short: false };
         Hold::reason_to_lapse(&Default::default(), room, Duration::from_secs(hours * 3_600)).is_some()
     };
-    assert!(!lapses(750, 1_000, 6) && !lapses(9_000, 0, 0));
-    assert!(lapses(751, 1_000, 0) && lapses(0, 1_000, 7));
+    assert!(!lapses(750, 1_000, 1) && !lapses(9_000, 0, 0));
+    assert!(lapses(751, 1_000, 0) && lapses(0, 1_000, 2));
 }
 
 #[test]
@@ -99,4 +99,66 @@ fn a_fence_by_hand_stops_changes_until_a_forced_return() {
     let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
     assert_eq!(primary.run(pin!(orders::order(&primary, back))), Some(Ok(())));
     assert!(primary.progress().state.takes_changes());
+}
+
+#[test]
+fn a_fence_by_hand_stays_while_a_finished_standby_calls() {
+    let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
+    for (call, is_lifted) in [(Exchange::of(STANDBY), true), (Exchange::of_finished(STANDBY), false)] {
+        let primary = Member::with_revisions(2);
+        primary.run(pin!(orders::fence(&primary)));
+        let mut order = pin!(orders::order(&primary, back));
+        assert_eq!(order.as_mut().now_or_never(), None);
+        call.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never().unwrap().unwrap();
+        assert_eq!(primary.run(order).unwrap().is_ok(), is_lifted);
+    }
+}
+
+#[test]
+fn a_standby_that_takes_over_replaces_a_fence_by_hand() {
+    let primary = Member::with_revisions(2);
+    primary.run(pin!(orders::fence(&primary)));
+    primary.ask(&[Step::Fence(false)]);
+    assert_eq!(primary.progress().state.fenced_by(), Some(0));
+    let raise = Exchange { epoch: 3, steps: vec![Step::Fence(true).to_bytes()], ..Exchange::of(STANDBY) };
+    raise.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never().unwrap().unwrap();
+    assert_eq!(primary.progress().state.fenced_by(), Some(STANDBY));
+}
+
+// Guarantee (cluster): Standbys whose first copies fail do not cost a sound one its witness.
+#[test]
+fn failed_copies_make_room_for_each_other() {
+    let primary = Member::with_revisions(3);
+    primary.offer(2, None);
+    primary.offer(3, Some(2));
+    for standby in 100..200 {
+        let step = Step::Witness { revision: 3, least: None, holds_history: false };
+        primary.apply(Change::Move(MoveChange { epoch: 0, standby: Some(standby), step }.into()));
+    }
+    assert_eq!(primary.ask(&[Step::AskWitness]).witness, Some(3));
+}
+
+#[test]
+fn kept_history_ends_before_skipped_revisions() {
+    let primary = Member::with_revisions(3);
+    primary.offer(2, None);
+    primary.run(pin!(orders::fence(&primary)));
+    primary.step(Step::Force { skipped: 100 });
+    assert_eq!(primary.kept_from(4), None);
+    primary.apply(Change::Store(Operation::Put(PutRequest { key: "k".into(), ..PutRequest::default() })));
+    assert_eq!([2, 4].map(|from| primary.kept_from(from)), [Some(vec![2, 3]), None]);
+}
+
+// Guarantee (cluster): A member ends a hold that fills its store, also without the leader's entry.
+#[test]
+fn a_compaction_passes_a_hold_if_the_store_needs_the_room() {
+    let primary = Member::new();
+    let mut config = ReplicaConfig::new(ME, Configuration::of([ME]));
+    config.quota_bytes_max = 10_000;
+    primary.replica.replace(Replica::open(config, MemoryKv::new()).unwrap());
+    let put = PutRequest { key: "k".into(), value: vec![0; 2_000].into(), ..PutRequest::default() };
+    (0..4).for_each(|_| drop(primary.apply(Change::Store(Operation::Put(put.clone())))));
+    primary.offer(2, None);
+    primary.apply(Change::Store(Operation::Compact { revision: 5 }));
+    assert_eq!(primary.kept_from(2), None);
 }

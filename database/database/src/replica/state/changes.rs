@@ -218,7 +218,10 @@ impl<K: Kv> State<K> {
                 // They belonged to an earlier lease with this id.
                 batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
-            (Operation::Compact { .. }, Ok(_)) => self.compacting = true,
+            (Operation::Compact { .. }, Ok(_)) => {
+                self.compacting = true;
+                self.drop_holds_without_room();
+            }
             _ => {}
         }
         self.compacting |= done.later.is_some();

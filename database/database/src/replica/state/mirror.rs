@@ -18,6 +18,7 @@ use crate::decided::leases_of;
 use crate::move_state::{
     Fence, GUESSED_TTL, META_MOVE, META_PROOFS, MoveChange, MoveState, Phase, Proofs, Step, UNKNOWN_TTL,
 };
+use crate::moving::Room;
 use crate::moving::witness::{self, Witness};
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::Batch;
@@ -65,10 +66,11 @@ impl<K: Kv> State<K> {
             Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
             Step::Fence(true) if self.map.is_divided() => OUTDATED,
             &Step::Saved(revision) if revision != self.store.revision() => OUTDATED,
-            &Step::Witness { revision, holds_history, .. } => {
+            &Step::Witness { revision, least, holds_history } => {
                 let standby = change.standby.expect("only a standby's witness is accepted");
                 self.compacting |= self.store.is_sweep_held();
-                expect_engine(witness::leave(&mut self.store, Witness { standby, revision, holds_history }));
+                let witness = Witness { standby, revision, holds_history, is_renewed: least.is_some() };
+                expect_engine(witness::leave(&mut self.store, witness));
                 Reply::Completed
             }
             &Step::Lapse { standby, revision } => {
@@ -90,6 +92,17 @@ impl<K: Kv> State<K> {
             batch.has_emptied_store = true;
         }
         Ok(reply)
+    }
+
+    /// Lets the sweep pass the standbys if the store needs the room. The leader's entry for that is
+    /// refused while a member runs 0.1.4.
+    pub(super) fn drop_holds_without_room(&mut self) {
+        let size_bytes = self.usage().bytes;
+        let room =
+            Room { size_bytes, quota_bytes: self.config.quota_bytes_max, is_short: self.disk.is_full() };
+        if room.shortage().is_some() {
+            witness::drop_holds(&mut self.store);
+        }
     }
 
     /// A copy replaces nothing of this cluster's own, and no revision gets other content.

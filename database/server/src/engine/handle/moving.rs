@@ -256,6 +256,10 @@ impl MemberHandle {
                 "equal_seconds_ago": state.equal.map(|(_, at)| host.unix_seconds().saturating_sub(at)),
                 "order": state.order.map(|order| order.to.to_string()),
                 "notes": notes,
+                "is_in_step": state.is_in_step(),
+                "last_copy_revision": state.may_lead_while_stale().then(|| {
+                    state.saved_revision().unwrap_or(self.shared.store.revision())
+                }),
             })
         })
     }

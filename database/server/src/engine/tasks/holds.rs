@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use synod_database::moving::{Hold, Host as _, Room};
+use synod_database::node::Reply;
 use tokio::time::Instant;
 
 use crate::engine::handle::{MemberHandle, MoveHost};
@@ -35,9 +36,10 @@ impl Holds {
             let host = MoveHost(handle);
             let revision = hold.revision;
             if let Some(reason) = Hold::reason_to_lapse(&host.progress().state, room, seen.since.elapsed()) {
-                tracing::info!(revision, "compacted history is no longer kept for a standby: {reason}");
                 // A refused entry is proposed again at the next review.
-                host.propose(vec![hold.lapse()]).await;
+                if let [Reply::Completed] = host.propose(vec![hold.lapse()]).await[..] {
+                    tracing::info!(revision, "compacted history is no longer kept for a standby: {reason}");
+                }
             } else if !seen.is_logged && seen.since.elapsed().as_secs() >= QUIET_SECONDS {
                 seen.is_logged = true;
                 tracing::info!(revision, "compacted history is kept for a standby that lacks it");
