@@ -17,6 +17,16 @@ pub(crate) struct Backups {
 }
 
 impl Backups {
+    /// Takes a member's view. A leader knows no writer that fell silent before its own upgrade.
+    pub fn add(&mut self, other: &Backups, is_leader: bool) {
+        if is_leader {
+            self.age_seconds = other.age_seconds;
+        }
+        if self.writers.is_empty() || is_leader && !other.writers.is_empty() {
+            self.writers.clone_from(&other.writers);
+        }
+    }
+
     pub fn show_trouble(&self) -> bool {
         self.age_seconds.is_some_and(|age| age > BACKUP_AGE_MAX.as_secs_f64())
             || self.worst().is_some_and(|writer| is_silent(&writer))
@@ -35,7 +45,7 @@ impl Backups {
         }
         let verified = match writer.verified_millis {
             0 => "was never verified".to_owned(),
-            millis => format!("was verified {}", age_words(millis)),
+            millis => format!("last passed a verification {}", age_words(millis)),
         };
         remarks.push(match writer.snapshot_millis {
             0 => format!("The backup has no usable snapshot, and {verified}."),
@@ -80,6 +90,15 @@ pub fn is_silent(writer: &Writer) -> bool {
 mod tests {
     use super::*;
     use crate::moment::now_millis;
+
+    #[test]
+    fn a_follower_tells_of_a_writer_that_the_leader_does_not_know() {
+        let silent = Writer { silence_seconds: 240, ..Writer::default() };
+        let mut backups = Backups::default();
+        backups.add(&Backups { age_seconds: Some(9.0), writers: vec![silent] }, false);
+        backups.add(&Backups { age_seconds: Some(0.0), writers: Vec::new() }, true);
+        assert!(backups.show_trouble() && backups.age_seconds == Some(0.0));
+    }
 
     // Guarantee (recovery): `synod status` reports a silent writer, also while its backup lacks
     // nothing and another writer works.

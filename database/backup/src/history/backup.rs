@@ -70,7 +70,11 @@ pub fn list(
         report,
     };
     reader.run(line.clone())?;
-    let remark = to.is_none().then(|| format!("The line ends at {}.", time_and_age(line.millis())));
+    let end = to.is_none().then(|| format!("The line ends at {}.", time_and_age(line.millis())));
+    let earlier =
+        lines.iter().rfind(|other| from.is_none() && other.number < line.number && !other.is_empty());
+    let earlier = earlier.map(|other| format!("Line {} has earlier changes; see --line.", other.number));
+    let remark = end.into_iter().chain(earlier).reduce(|first, second| format!("{first} {second}"));
     reader.report.finish(Scope { revisions: first..=last, line: Some(line.number), remark })
 }
 

@@ -48,6 +48,8 @@ pub struct Scope {
 pub struct Report {
     listing: Listing,
     has_values: bool,
+    /// The revision of the first change in the list.
+    first_revision: Option<Revision>,
     /// The revision of the first change that the limit has left out.
     next_revision: Option<Revision>,
     gaps: Vec<Value>,
@@ -55,7 +57,7 @@ pub struct Report {
 
 impl Report {
     pub fn new(listing: Listing, has_values: bool) -> Report {
-        Report { listing, has_values, next_revision: None, gaps: Vec::new() }
+        Report { listing, has_values, first_revision: None, next_revision: None, gaps: Vec::new() }
     }
 
     /// Whether the limit has left out a change, so that the search can end.
@@ -65,6 +67,7 @@ impl Report {
 
     pub fn add(&mut self, change: &Change) -> Result<(), Failure> {
         self.listing.add(&Row { change, has_value: self.has_values })?;
+        self.first_revision.get_or_insert(change.version.mod_revision);
         if self.is_cut() {
             self.next_revision.get_or_insert(change.version.mod_revision);
         }
@@ -96,6 +99,9 @@ impl Report {
         let changes = counted(self.listing.count(), "change");
         let place = line.map_or("the cluster".to_owned(), |number| format!("line {number} of the backup"));
         let mut text = match self.next_revision {
+            Some(next) if Some(next) == self.first_revision => {
+                format!("Revision {next} alone has more than {changes}. Raise --limit.")
+            }
             Some(next) => format!("More than {changes}. Raise --limit, or go on with --from {next}."),
             None if revisions.is_empty() => format!("No revision of {place} is in this period."),
             None => format!("{changes} in {} of {place}.", revision_words(&revisions)),

@@ -18,6 +18,8 @@ use tonic::metadata::MetadataValue;
 /// The pause between two requests for the progress doubles from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A server that searches its whole history for a rare key answers within this time.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub enum Answer {
     /// The last revision of a fragment may go on in the next answer.
@@ -66,7 +68,13 @@ impl Watch {
 
     pub async fn next(&mut self) -> Result<Answer, Failure> {
         loop {
-            let answer = self.answers.message().await.map_err(|status| client::failure_of(&status))?;
+            let answer = tokio::time::timeout(SILENCE_MAX, self.answers.message()).await.map_err(|_| {
+                Failure::refused(format!(
+                    "the server has reported no progress for {SILENCE_MAX:?}, so the list may be incomplete. \
+                     etcd's grpc-proxy passes no such reports on; give the --endpoints of the members"
+                ))
+            })?;
+            let answer = answer.map_err(|status| client::failure_of(&status))?;
             let answer = answer.ok_or_else(|| Failure::unreachable("the server has ended the watch"))?;
             if answer.compact_revision > 0 {
                 return Ok(Answer::Compacted(answer.compact_revision));

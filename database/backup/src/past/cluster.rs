@@ -13,9 +13,10 @@ use synod_storage::mvcc::{KeyRange, KeyValue, Revision};
 
 const ADVICE: &str = "Add --from-backup with a continuous backup";
 /// A request can only limit the number of keys, so that follows the sizes of the page before.
+/// It grows slowly and not far, because the next values may be much larger.
 const PAGE_BYTES: usize = 8 << 20;
-const PAGE_KEYS_MIN: usize = 64;
-const PAGE_KEYS_MAX: usize = 2_048;
+const PAGE_KEYS_MIN: usize = 16;
+const PAGE_KEYS_MAX: usize = 512;
 
 /// Some keys of a cluster.
 #[derive(Clone, Copy)]
@@ -102,7 +103,8 @@ impl Past<'_> {
         };
         if let Some(last) = page.kvs.last().filter(|_| page.more) {
             let bytes: usize = page.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
-            let limit = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).clamp(PAGE_KEYS_MIN, PAGE_KEYS_MAX);
+            let fitting = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).min(page.kvs.len() * 2);
+            let limit = fitting.clamp(PAGE_KEYS_MIN, PAGE_KEYS_MAX);
             *next = Some(RangeRequest { key: successor(&last.key), limit: limit as i64, ..request });
         }
         Ok(page.kvs.into_iter().map(version_of).collect())

@@ -127,9 +127,7 @@ impl Report {
             if let Ok(summary) = &answer {
                 report.views.add(summary);
                 report.links.add(summary);
-                if summary.status.leader == member.id {
-                    report.backups = summary.backups.clone();
-                }
+                report.backups.add(&summary.backups, summary.status.leader == member.id);
                 for warning in &summary.warnings {
                     report.warnings.add(name(&member), warning);
                 }

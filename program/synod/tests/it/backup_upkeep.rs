@@ -321,7 +321,7 @@ fn the_cluster_knows_the_state_of_its_writer() {
     wait_until(|| machine.run("synod backup status").1.contains("its newest snapshot is missing"));
     wait_for_backup(&machine, &writer);
     let status = json_of(&machine, "status");
-    assert!(status["backup_writer"]["error_time"].is_string() && !status.to_string().contains("missing"));
+    assert!(status["backup_writer"]["error_time"].is_string());
 
     drop(writer);
     machine.ok("synod backup forget \"$(uname -n):$(realpath b)\"");

@@ -211,8 +211,9 @@ fn long_lists_are_whole() {
     done; synod del --prefix k/");
     wait_for_backup(&machine, &writer);
     for source in ["", "--from-backup b"] {
-        let count =
-            |command: &str| machine.ok(&format!("synod {command} --prefix k/ {source} | sort -u | wc -l"));
+        let count = |command: &str| {
+            machine.ok(&format!("synod {command} --prefix k/ {source} | sort | uniq -u | wc -l"))
+        };
         assert_eq!(count("history").trim(), "6000");
         assert_eq!(count("diff --from 7").trim(), "3000");
     }
