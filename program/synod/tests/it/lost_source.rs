@@ -2,9 +2,7 @@
 //! needs an etcd that leads, a Synod stands in for it.
 
 use crate::machine::{Machine, Member};
-use crate::standby::{
-    THERE, restore_primary, start_follower, start_standby, wait_for_output, wait_until_in_step,
-};
+use crate::standby::{THERE, start_follower, start_standby, wait_for_output, wait_until_in_step};
 
 const LAST_COPY: &str = "which may be the last one";
 const LOGIN: &str = "--follow-user root --follow-password-file password";
@@ -90,7 +88,10 @@ fn a_restored_primary_lacks_the_witness() {
     let [primary, _standby] = start_pair(&machine, "--standby");
     machine.ok("synod snapshot save all");
     drop(primary);
-    let _restored = restore_primary(&machine, "all", "");
+    // With the flags of its founding, it keeps its cluster id.
+    machine
+        .ok("synod snapshot restore all --name a --data-dir new --initial-cluster a=http://localhost:2380");
+    let _restored = machine.serve("", "--data-dir new");
     assert_eq!(wait_for_status(&machine, "lacks the witness of this standby"), 1);
     assert_is_kept(&machine);
 }

@@ -20,7 +20,7 @@ pub fn start_standby(machine: &Machine) -> Member {
 }
 
 /// Restores the primary from a snapshot into the directory `new`, with its usual flags.
-pub fn restore_primary(machine: &Machine, file: &str, flags: &str) -> Member {
+fn restore_primary(machine: &Machine, file: &str, flags: &str) -> Member {
     let peer =
         "--initial-advertise-peer-urls http://127.0.0.1:$PEER --initial-cluster a=http://127.0.0.1:$PEER";
     machine.ok(&format!("synod snapshot restore {file} --name a --data-dir new {peer} {flags}"));

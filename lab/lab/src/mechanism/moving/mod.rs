@@ -152,7 +152,6 @@ static ABOUT: About = About {
         "operator.healthy statuses judged",
         "standby.requests for kept history",
         "standby.revisions fed",
-        "standby.saved copies read",
         "standby.changes refused by the primary",
         "client.changes passed on",
         "lease.renewals judged",
