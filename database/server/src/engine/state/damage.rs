@@ -16,6 +16,9 @@ use crate::metrics::{Metrics, signed};
 
 /// A repair that takes longer than this is a complaint.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(1);
+/// So is damage that the replica has not reported for this long. On a failing disk, the entry that has
+/// met it may take many seconds.
+const UNREPORTED_MAX: Duration = Duration::from_secs(2);
 /// So are this many reads that have waited for a repair in vain, each within the time below of the
 /// one before. Repairs that each end in time may still be too slow for a list.
 const FAILED_READS_MIN: u32 = 2;
@@ -30,10 +33,17 @@ struct Known {
     /// The last report of the replica, and since when it has had damage.
     report: DamageReport,
     since: Option<Instant>,
+    unreported: Option<Unreported>,
     failed_reads: Option<FailedReads>,
     /// The files beside the store's content that the scrubber has found damaged. Each has the error
     /// of the system once a later read has failed too.
     files: BTreeMap<PathBuf, Option<String>>,
+}
+
+/// Damage that the engine has found, while the replica's last report has none.
+struct Unreported {
+    since: Instant,
+    error: String,
 }
 
 struct FailedReads {
@@ -56,6 +66,7 @@ impl PublishedDamage {
         let mut known = self.lock();
         let was_damaged = known.since;
         known.since = is_damaged(&report).then(|| was_damaged.unwrap_or_else(Instant::now));
+        known.unreported = None;
         let before = std::mem::replace(&mut known.report, report.clone());
         metrics.damaged_items.set(signed(known.items()));
         drop(known);
@@ -78,6 +89,13 @@ impl PublishedDamage {
             }
             _ => {}
         }
+    }
+
+    /// Notes the damage that waits in the engine for the replica, if there is any.
+    fn note_finding(&self, finding: Option<String>, now: Instant) {
+        let mut known = self.lock();
+        let since = known.unreported.take().map_or(now, |earlier| earlier.since);
+        known.unreported = finding.filter(|_| known.since.is_none()).map(|error| Unreported { since, error });
     }
 
     /// Notes a read that has waited for a repair in vain.
@@ -134,6 +152,11 @@ impl Known {
         {
             return Some(text);
         }
+        if let Some(Unreported { since, error }) = &self.unreported
+            && now.saturating_duration_since(*since) >= UNREPORTED_MAX
+        {
+            return Some(format!("{error}. It is being examined"));
+        }
         if let Some(FailedReads { count, last_error, .. }) = self.recent_failures(now)
             && *count >= FAILED_READS_MIN
         {
@@ -152,7 +175,9 @@ impl Known {
 impl Shared {
     /// Lets the replica take over the damage that the engine has found on another thread.
     pub fn review_damage(&self) {
-        if self.store.views.damage().is_some() {
+        let finding = self.store.views.damage();
+        self.damage.note_finding(finding.as_ref().map(ToString::to_string), Instant::now());
+        if finding.is_some() {
             // Only the core gives jobs to the replica, and this thread must not run its step.
             self.core.enqueue([CoreInput::Work(Job::Repair)]);
         }
@@ -258,6 +283,21 @@ mod tests {
         let pauses = [Duration::ZERO, FAILED_READS_WITHIN, FAILED_READS_WITHIN / 2];
         assert_eq!(pauses.map(&mut complains_after), [false, false, true]);
         assert_eq!(damage.lock().complaint(now + FAILED_READS_WITHIN), None);
+    }
+
+    // Guarantee (damage): Damage is a complaint also while the replica is too busy to report it.
+    #[test]
+    fn damage_that_waits_for_the_replica_is_a_complaint() {
+        let damage = PublishedDamage::default();
+        let began = Instant::now();
+        let complains_at = |seconds, finding: Option<&str>| {
+            let now = began + Duration::from_secs(seconds);
+            damage.note_finding(finding.map(str::to_owned), now);
+            damage.lock().complaint(now).is_some()
+        };
+        let found = Some("a bad value");
+        assert!(!complains_at(0, found) && !complains_at(1, found) && complains_at(2, found));
+        assert!(!complains_at(3, None) && !complains_at(4, found));
     }
 
     #[test]
