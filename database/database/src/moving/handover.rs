@@ -13,6 +13,7 @@ use synod_storage::mvcc::{LeaseId, Operation};
 use super::feedback::Feedback;
 use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
 use super::leader::Leader;
+use super::primary::FENCED_BY_HAND;
 use super::upkeep::fence;
 use crate::move_state::{Order, Phase, Step};
 
@@ -210,8 +211,8 @@ impl<H: Host> Leader<'_, H> {
                  stop {name} first. If only a proxy answers, restart this cluster with a --follow at which nothing \
                  listens"
             ),
-            // Another standby may lead already.
-            Err(MoveError::Obstacle(text)) if self.is_standby() => text,
+            // Another standby may lead already. A fence by hand is as good as a stop.
+            Err(MoveError::Obstacle(text)) if self.is_standby() && text != FENCED_BY_HAND => text,
             Err(_) if state.equal.is_none() && can_switch && !self.is_standby() => {
                 "the copy was never compared with etcd, and may lack acknowledged writes".to_owned()
             }

@@ -25,6 +25,9 @@ pub const FENCED: &str = "this cluster is fenced, because its counterpart leads;
 /// A fenced primary that is told to lead by force has this as its refusal for a while. The next
 /// request of its standby removes it, at whichever member it arrives.
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
+/// What a primary with a fence by hand answers to every standby. Another cluster may lead in its place.
+pub(super) const FENCED_BY_HAND: &str =
+    "the primary was fenced by hand. If no other cluster leads, `synod move back --force` there lifts that";
 /// The epoch of a fence that an operator has raised. A standby's first one is later.
 pub(super) const BY_HAND_EPOCH: u32 = 0;
 /// The epoch in which a standby calls after its move is finished.
@@ -76,9 +79,17 @@ impl Exchange {
         } else if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
         }
-        let by_hand = state.fenced_by().filter(|id| state.fences[id].epoch == BY_HAND_EPOCH);
-        if state.fenced_by().is_some_and(|other| other != self.id) && by_hand.is_none() {
-            return obstacle("another standby has taken over from the primary; follow that one");
+        if let Some(other) = state.fenced_by().filter(|other| *other != self.id) {
+            if state.fences[&other].epoch != BY_HAND_EPOCH {
+                return obstacle("another standby has taken over from the primary; follow that one");
+            }
+            // A standby that only follows is no reason to keep a fence by hand.
+            let leads = self.epoch == FINISHED_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
+            if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
+                // The next call repeats it.
+                propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
+            }
+            return obstacle(FENCED_BY_HAND);
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
@@ -100,14 +111,7 @@ impl Exchange {
             _ => true,
         });
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
-        let takes_over = steps.contains(&Step::Fence(true));
-        if by_hand.is_some() && takes_over {
-            // The standby's fence takes its place, so that the primary can be fed.
-            changes.splice(..0, changes_of(by_hand, BY_HAND_EPOCH + 1, &[Step::Fence(false)]));
-        }
-        // A standby that only follows is no reason to keep a fence by hand.
-        let leads = by_hand.is_none() || takes_over || self.epoch == FINISHED_EPOCH;
-        if leads && state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
+        if state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
             changes.extend(changes_of(None, state.epoch, &[Step::Refuse(String::new())]));
         }
         if changes.is_empty() {

@@ -56,8 +56,12 @@ impl<H: Host> Leader<'_, H> {
         if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
             return Ok(());
         }
-        if is_worth_saving(&own.state) && own.state.proofs.saved != Some(own.revision) {
-            save(self.host).await?;
+        if !is_worth_saving(&own.state) {
+            return Ok(());
+        }
+        // The earlier leader that has saved it may be gone.
+        save(self.host).await?;
+        if own.state.proofs.saved != Some(own.revision) {
             propose(self.host, self.stage, &[Step::Saved(own.revision)]).await?;
         }
         Ok(())

@@ -83,16 +83,15 @@ fn only_the_same_history_replaces_a_copy() {
 
 // Guarantee (cluster): A restore is noticed although it has all of the standby's revisions.
 #[test]
-fn a_restored_primary_lacks_the_witness() {
+fn a_standby_does_not_follow_a_restored_primary() {
     let machine = Machine::new();
     let [primary, _standby] = start_pair(&machine, "--standby");
     machine.ok("synod snapshot save all");
     drop(primary);
-    // With the flags of its founding, it keeps its cluster id.
     machine
         .ok("synod snapshot restore all --name a --data-dir new --initial-cluster a=http://localhost:2380");
     let _restored = machine.serve("", "--data-dir new");
-    assert_eq!(wait_for_status(&machine, "lacks the witness of this standby"), 1);
+    assert_eq!(wait_for_status(&machine, "expected the cluster"), 1);
     assert_is_kept(&machine);
 }
 

@@ -3,7 +3,7 @@
 //!
 //! An operator forces a switch while the primary runs, which must be refused. When the primary is
 //! restored or forced to a new cluster, the standby must keep its keys. After a restore its status
-//! must fail too, and the forced switch that it advises must lead with these keys.
+//! must fail too, and the forced switch that the manual advises must lead with these keys.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -128,12 +128,13 @@ impl Standby {
         Ok(())
     }
 
-    /// Judges the status after a restore of the primary, and does what it advises.
+    /// Judges the status after a restore of the primary, and does what the manual advises.
     pub async fn outlive_restore(&mut self, model: &Replay) -> anyhow::Result<()> {
         let status = until("a standby that reports the restore", async || {
             let status =
                 self.run("move status").await.err().context("the status shows no problem")?.to_string();
-            ensure!(status.contains(FORCE), "{status}");
+            // A restore gives the cluster another id.
+            ensure!(status.contains(FORCE) || status.contains("expected the cluster"), "{status}");
             Ok(status)
         });
         let status = status.await?;

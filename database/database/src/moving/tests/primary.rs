@@ -101,28 +101,22 @@ fn a_fence_by_hand_stops_changes_until_a_forced_return() {
     assert!(primary.progress().state.takes_changes());
 }
 
+// Guarantee (cluster): No standby follows or lifts a fence by hand, and none that leads is overruled.
 #[test]
-fn a_fence_by_hand_stays_while_a_finished_standby_calls() {
+fn a_fence_by_hand_stays_while_a_standby_leads() {
     let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
-    for (call, is_lifted) in [(Exchange::of(STANDBY), true), (Exchange::of_finished(STANDBY), false)] {
+    let raise = Exchange { epoch: 3, steps: vec![Step::Fence(true).to_bytes()], ..Exchange::of(STANDBY) };
+    let calls = [(Exchange::of(STANDBY), true), (Exchange::of_finished(STANDBY), false), (raise, false)];
+    for (call, is_lifted) in calls {
         let primary = Member::with_revisions(2);
         primary.run(pin!(orders::fence(&primary)));
         let mut order = pin!(orders::order(&primary, back));
         assert_eq!(order.as_mut().now_or_never(), None);
-        call.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never().unwrap().unwrap();
+        let answer = call.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never();
+        assert!(matches!(answer, Some(Err(MoveError::Obstacle(_)))), "{answer:?}");
         assert_eq!(primary.run(order).unwrap().is_ok(), is_lifted);
+        assert_eq!(primary.progress().state.is_fenced(), !is_lifted);
     }
-}
-
-#[test]
-fn a_standby_that_takes_over_replaces_a_fence_by_hand() {
-    let primary = Member::with_revisions(2);
-    primary.run(pin!(orders::fence(&primary)));
-    primary.ask(&[Step::Fence(false)]);
-    assert_eq!(primary.progress().state.fenced_by(), Some(0));
-    let raise = Exchange { epoch: 3, steps: vec![Step::Fence(true).to_bytes()], ..Exchange::of(STANDBY) };
-    raise.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never().unwrap().unwrap();
-    assert_eq!(primary.progress().state.fenced_by(), Some(STANDBY));
 }
 
 // Guarantee (cluster): Standbys whose first copies fail do not cost a sound one its witness.

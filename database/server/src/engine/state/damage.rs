@@ -65,8 +65,8 @@ impl PublishedDamage {
     pub fn publish(&self, report: DamageReport, metrics: &Metrics) {
         let mut known = self.lock();
         let was_damaged = known.since;
-        known.since = is_damaged(&report).then(|| was_damaged.unwrap_or_else(Instant::now));
-        known.unreported = None;
+        let found_at = known.unreported.take().map_or_else(Instant::now, |unreported| unreported.since);
+        known.since = is_damaged(&report).then(|| was_damaged.unwrap_or(found_at));
         let before = std::mem::replace(&mut known.report, report.clone());
         metrics.damaged_items.set(signed(known.items()));
         drop(known);
