@@ -240,7 +240,8 @@ pub(crate) enum Step {
     ForceStale {
         skipped: u64,
     },
-    /// A standby leaves its witness at its primary, if that has one of at least the revision `least`.
+    /// A standby leaves its witness at its primary, if that has one of at least the revision
+    /// `least`.
     Witness {
         revision: Revision,
         least: Option<Revision>,
@@ -250,7 +251,7 @@ pub(crate) enum Step {
     AskWitness,
     /// The same, and for the changes from a revision on, which may be compacted.
     AskHistory(Revision),
-    /// A primary no longer keeps the history after this witness.
+    /// A primary releases the history after this witness.
     Lapse {
         standby: u32,
         revision: Revision,
@@ -381,9 +382,10 @@ impl MoveState {
         self.phase != Phase::Idle && self.next_page.is_none()
     }
 
-    /// The revision of a standby's last whole copy, while the store has only a part of the next one.
+    /// The revision of a standby's last whole copy, while the store has only a part of the next
+    /// one.
     pub fn saved_revision(&self) -> Option<Revision> {
-        self.proofs.saved.filter(|_| self.next_page.is_some())
+        if self.next_page.is_some() { self.proofs.saved } else { None }
     }
 
     /// Whether the store or a saved copy has a whole state.

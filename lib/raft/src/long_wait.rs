@@ -24,7 +24,8 @@ pub(super) struct LongWait {
 }
 
 impl LongWait {
-    /// The same wait under a newer round trip. It never grows, or a stall would postpone it forever.
+    /// The same wait under a newer round trip. It never grows, or a stall would postpone it
+    /// forever.
     fn revised(self, round_trip: Duration) -> LongWait {
         if round_trip >= self.round_trip {
             return self;

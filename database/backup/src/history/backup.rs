@@ -52,7 +52,9 @@ pub fn list(
     let newest = line.last_revision();
     let first = from.map_or(oldest, |from| period.first(from));
     let last = to.unwrap_or(newest);
-    check_order(from.filter(|_| to.is_some()).unwrap_or(last), last)?;
+    if let (Some(from), Some(to)) = (from, to) {
+        check_order(from, to)?;
+    }
     if first < oldest || last < oldest - 1 || from.max(to) > Some(newest) {
         return Err(Failure::refused(format!(
             "line {} of the backup has the changes after revision {}, and up to revision {newest}",

@@ -101,7 +101,9 @@ impl Past<'_> {
             }
             page => page?,
         };
-        if let Some(last) = page.kvs.last().filter(|_| page.more) {
+        if page.more
+            && let Some(last) = page.kvs.last()
+        {
             let bytes: usize = page.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
             let fitting = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).min(page.kvs.len() * 2);
             let limit = fitting.clamp(PAGE_KEYS_MIN, PAGE_KEYS_MAX);

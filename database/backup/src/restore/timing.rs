@@ -79,7 +79,8 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
     Ok(goal)
 }
 
-/// Whether the clock passes a time in a small step between two files. A merged piece has many steps.
+/// Whether the clock passes a time in a small step between two files. A merged piece has many
+/// steps.
 fn runs_through(archive: &Archive, before: &File, piece: &File, millis: u64) -> bool {
     let is_small = |from: u64, to: u64| (from..to).contains(&millis) && to - from <= STEP_MILLIS_MAX;
     if is_small(before.millis, piece.millis) {

@@ -191,7 +191,8 @@ async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Fai
     })
 }
 
-/// The wrong --endpoints would stop the cluster that leads, so this names the one that it has reached.
+/// The wrong --endpoints would stop the cluster that leads, so this names the one that it has
+/// reached.
 async fn name_cluster(client: &Client) -> Result<(), Failure> {
     let header = client.status().await?.header.unwrap_or_default();
     note!(

@@ -294,7 +294,7 @@ impl Detector {
         // The longest round trip to a living voter counts. That to the last leader is the freshest,
         // until the others have been pinged again.
         let is_fresh = raft.leader_silence(now) < self.unit * probes::FOLLOWER_ELECTIONS;
-        let last_leader = self.heartbeats.as_ref().filter(|_| is_fresh).map(|heartbeats| heartbeats.leader);
+        let last_leader = if is_fresh { self.heartbeats.as_ref().map(|it| it.leader) } else { None };
         let counts = |id: NodeId, peer: &Peer| {
             last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
         };

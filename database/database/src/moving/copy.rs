@@ -83,8 +83,8 @@ pub(super) async fn run(host: &impl Host) {
     let ((), (), ()) = join3(copy, status, users).await;
 }
 
-/// Puts the source's revisions from `first` on into a spool, for as long as that is possible. The feed
-/// has to fetch the rest.
+/// Puts the source's revisions from `first` on into a spool, for as long as that is possible. The
+/// feed has to fetch the rest.
 async fn record<T>(host: &impl Host, first: Revision, spool: &impl Spool) -> T {
     let mut last = Vec::new();
     while record_watch(host, first, &mut last, spool).await.is_err_and(|error| error.is_transient()) {
@@ -186,10 +186,8 @@ impl<H: Host> Leader<'_, H> {
         let id = if state.phase == Phase::Idle { new_id } else { state.id };
         let is_standby =
             if state.phase == Phase::Idle { self.host.config().is_standby } else { state.is_standby };
-        let witness = match is_standby && !state.has_last_copy() {
-            true => self.leave_first_witness(id, revision).await?,
-            false => None,
-        };
+        let needs_witness = is_standby && !state.has_last_copy();
+        let witness = if needs_witness { self.leave_first_witness(id, revision).await? } else { None };
         Ok(Origin { id, is_standby, status, witness })
     }
 
@@ -269,7 +267,7 @@ impl<H: Host> Leader<'_, H> {
         let mut noted_at = self.host.now();
         let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
         // A copy that goes on from an earlier snapshot must find its last revision in this one.
-        let mut unchecked = Some(self.progress()?.revision).filter(|_| next_page.is_none());
+        let mut unchecked = if next_page.is_none() { Some(self.progress()?.revision) } else { None };
         let mut overlap = Vec::new();
         loop {
             let changes = snapshot.history.next().await?;
@@ -301,8 +299,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Adds a page to the base, with the leases that it names and that are not `known`. The copy may
-    /// be forced to lead before it has asked for these, and their keys would then never expire.
+    /// Adds a page to the base, with the leases that it names and that are not `known`. The copy
+    /// may be forced to lead before it has asked for these, and their keys would then never expire.
     pub async fn add_base(
         &self,
         page: u32,

@@ -256,8 +256,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
-    /// Sends a revision that fits etcd's limit only without its comparisons. The answer shows whether
-    /// etcd has changed by itself.
+    /// Sends a revision that fits etcd's limit only without its comparisons. The answer shows
+    /// whether etcd has changed by itself.
     async fn send_unguarded(
         &mut self,
         view: &View<H::Reader>,

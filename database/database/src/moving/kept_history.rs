@@ -75,8 +75,8 @@ impl Hold {
 }
 
 /// Whole revisions from `from` on, also compacted ones. There are none while the store is still
-/// writing the events of a large deletion. They end before revisions that a forced return has skipped,
-/// and those count as compacted.
+/// writing the events of a large deletion. They end before revisions that a forced return has
+/// skipped, and those count as compacted.
 pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyChange>, StoreError> {
     let mut cursor = CopyCursor::after(from.saturating_sub(1));
     let mut until = view.revision();
@@ -106,7 +106,8 @@ pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyC
 }
 
 impl<H: Host> Leader<'_, H> {
-    /// Fetches what the primary has compacted beyond the copy. Returns false if it has not kept that.
+    /// Fetches what the primary has compacted beyond the copy. Returns false if it has not kept
+    /// that.
     pub async fn follow_kept_history(&self) -> Result<bool, MoveError> {
         let first = self.progress()?.revision;
         let Some(primary) = self.ask_same_primary(Step::AskHistory(first)).await? else { return Ok(false) };

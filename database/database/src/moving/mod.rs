@@ -29,8 +29,8 @@
 //! # The last copy
 //! A source that was restored or has lost its disks must not cost the copy (`parting.rs`). A standby
 //! follows only a primary that proves that it has the same history (`witness.rs`). etcd can prove
-//! nothing, so it is believed unless it has shown another history. A standby rarely needs a new copy
-//! (`kept_history.rs`), and can lead with the old one until that is whole (`saved_copy.rs`).
+//! nothing, so it is believed unless it has shown another history. A standby rarely needs a new
+//! copy (`kept_history.rs`), and can lead with the old one until that is whole (`saved_copy.rs`).
 //!
 //! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during

@@ -103,7 +103,8 @@ pub async fn rehearse_switch(host: &impl Host, order: Order) -> Result<(), MoveE
     race(has_gone_on, checked).await.map_err(|error| MoveError::Obstacle(error.to_string()))
 }
 
-/// Fences this cluster by hand, because another one has taken its place. A forced return lifts that.
+/// Fences this cluster by hand, because another one has taken its place. A forced return lifts
+/// that.
 pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
     let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
     let state = state_at_rest(host).await?;

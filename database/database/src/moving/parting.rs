@@ -84,7 +84,8 @@ impl<H: Host> Leader<'_, H> {
         )
     }
 
-    /// Fails if a new watch shows another history. One that sends nothing for a unit of time does not.
+    /// Fails if a new watch shows another history. One that sends nothing for a unit of time does
+    /// not.
     pub async fn check_same_history(&self) -> Result<(), MoveError> {
         let revision = self.source_revision().await.and_then(|_| self.progress())?.revision;
         let mut watch = self.source().watch(revision).await?;
@@ -129,7 +130,8 @@ fn compare_revision<S: Reader>(
     }
     let mut own = history(view, revision, 1)?;
     own.retain(|change| change.kv.mod_revision == revision);
-    // The store may still be writing the events of a large deletion, or its snapshot has lacked them.
+    // The store may still be writing the events of a large deletion, or its snapshot has lacked
+    // them.
     if own.is_empty() {
         for kv in lasting_puts(theirs) {
             let range = KeyRange::key(kv.key.clone());

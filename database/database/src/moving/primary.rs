@@ -25,7 +25,8 @@ pub const FENCED: &str = "this cluster is fenced, because its counterpart leads;
 /// A fenced primary that is told to lead by force has this as its refusal for a while. The next
 /// request of its standby removes it, at whichever member it arrives.
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
-/// What a primary with a fence by hand answers to every standby. Another cluster may lead in its place.
+/// What a primary with a fence by hand answers to every standby. Another cluster may lead in its
+/// place.
 pub(super) const FENCED_BY_HAND: &str =
     "the primary was fenced by hand. If no other cluster leads, `synod move back --force` there lifts that";
 /// The epoch of a fence that an operator has raised. A standby's first one is later.

@@ -2,9 +2,9 @@
 //!
 //! A new copy empties the store, and the primary may be lost before its base is complete. So each
 //! member saves the stale copy on its own disk, and the leader begins only when it has done so. A
-//! forced switch then *reverts*: the member that gets the order sends its saved copy through the log,
-//! as the base of a further copy. One entry completes that base and lets the cluster lead, so the old
-//! keys never pass for those of the primary's later revision.
+//! forced switch then *reverts*: the member that gets the order sends its saved copy through the
+//! log, as the base of a further copy. One entry completes that base and lets the cluster lead, so
+//! the old keys never pass for those of the primary's later revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,8 +67,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// Fails as outdated if a new copy is still growing. The leader needs no primary for that, and a
-    /// forced switch should have all of it.
+    /// Fails as outdated if a new copy is still growing. The leader needs no primary for that, and
+    /// a forced switch should have all of it.
     pub async fn check_import_has_ended(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
         if own.state.phase != Phase::Copying {

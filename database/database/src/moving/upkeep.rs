@@ -12,7 +12,8 @@ use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
 /// A fence's member id has these 16 bits, 24 of the move's id, and 24 of the epoch.
 const FENCE_PREFIX: u64 = 0x5f0d;
-/// The member id of a fence that an operator has raised. No move lifts it, since no epoch is so high.
+/// The member id of a fence that an operator has raised. No move lifts it, since no epoch is so
+/// high.
 pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 /// The most requests about single leases that wait at the source.
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;

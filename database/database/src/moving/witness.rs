@@ -1,6 +1,6 @@
 //! The proof that a primary still has the history that its standby has copied.
 //!
-//! A cluster that was restored, or started on empty disks, keeps its id and uses revisions again.
+//! A cluster that was restored, or started on empty disks, may keep its id and use revisions again.
 //! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
 //! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
 //! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
@@ -18,7 +18,8 @@ use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
 
 const META_WITNESSES: &[u8] = b"standbys";
-/// The most witnesses. Those of copies that have failed are the first to make room, and then the oldest.
+/// The most witnesses. Those of copies that have failed are the first to make room, and then the
+/// oldest.
 const WITNESSES_MAX: usize = 64;
 /// The name of the standbys' hold on the sweep.
 const HOLDER: &str = "standbys";

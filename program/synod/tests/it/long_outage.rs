@@ -56,8 +56,8 @@ fn a_standby_copies_again_when_the_primary_has_no_room_for_its_history() {
     wait_until(|| machine.ok("find . -name 'saved-copy-*'").is_empty());
 }
 
-// Guarantee (cluster): A standby can lead although it has crashed during a new copy, and its primary
-// is lost.
+// Guarantee (cluster): A standby can lead although it has crashed during a new copy, and its
+// primary is lost.
 #[test]
 fn a_standby_leads_with_its_saved_copy() {
     let machine = Machine::new();

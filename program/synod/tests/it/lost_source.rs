@@ -61,8 +61,8 @@ fn a_standby_outlives_an_empty_primary() {
     assert!(machine.ok(&format!("{THERE} lease timetolive $(cat lease)")).contains("TTL(600s)"));
 }
 
-// Guarantee (cluster): A standby that a compaction has overtaken goes on only with a primary that has
-// its history.
+// Guarantee (cluster): A standby that a compaction has overtaken goes on only with a primary that
+// has its history.
 #[test]
 fn only_the_same_history_replaces_a_copy() {
     let machine = Machine::new();

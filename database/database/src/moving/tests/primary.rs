@@ -101,7 +101,7 @@ fn a_fence_by_hand_stops_changes_until_a_forced_return() {
     assert!(primary.progress().state.takes_changes());
 }
 
-// Guarantee (cluster): No standby follows or lifts a fence by hand, and none that leads is overruled.
+// Guarantee (cluster): A fence by hand refuses all standbys, and stays while one that leads calls.
 #[test]
 fn a_fence_by_hand_stays_while_a_standby_leads() {
     let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };

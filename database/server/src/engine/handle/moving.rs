@@ -143,7 +143,8 @@ impl MemberHandle {
         Ok(if state.is_whole() { Some(view) } else { moving.saved_copy.view().filter(is_saved_copy) })
     }
 
-    /// The view for a serializable read at a standby that waits for a new copy, and has lost its primary.
+    /// The view for a serializable read at a standby that waits for a new copy, and has lost its
+    /// primary.
     pub(super) fn last_copy_for(
         &self,
         consistency: Consistency,

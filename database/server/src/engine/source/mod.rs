@@ -431,10 +431,12 @@ impl Source for Etcd {
     }
 
     async fn exchange(&self, request: Exchange) -> Result<Primary, MoveError> {
-        let patience = match request.has_steps() {
-            true if request.wants_history() => VERY_LONG,
-            true => LONG,
-            false => 1,
+        let patience = if request.wants_history() {
+            VERY_LONG
+        } else if request.has_steps() {
+            LONG
+        } else {
+            1
         };
         Ok(self.exchange_at(&self.connections.shared().await?, patience, request).await?.1)
     }

@@ -16,8 +16,8 @@ use crate::metrics::{Metrics, signed};
 
 /// A repair that takes longer than this is a complaint.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(1);
-/// So is damage that the replica has not reported for this long. On a failing disk, the entry that has
-/// met it may take many seconds.
+/// So is damage that the replica has not reported for this long. On a failing disk, the entry that
+/// has met it may take many seconds.
 const UNREPORTED_MAX: Duration = Duration::from_secs(2);
 /// So are this many reads that have waited for a repair in vain, each within the time below of the
 /// one before. Repairs that each end in time may still be too slow for a list.

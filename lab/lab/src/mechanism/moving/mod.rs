@@ -16,9 +16,9 @@
 //! further ones are aimed at the leader when it begins a step of the move. One run in six has no
 //! fault. In a third of the runs a snapshot takes seconds.
 //!
-//! The operator also makes mistakes. It starts the source on empty disks or on old ones, gives orders
-//! that do not fit the phase, and forces either cluster while the other one runs or only refuses the
-//! password. When the status advises a forced switch, it obeys.
+//! The operator also makes mistakes. It starts the source on empty disks or on old ones, gives
+//! orders that do not fit the phase, and forces either cluster while the other one runs or only
+//! refuses the password. When the status advises a forced switch, it obeys.
 //!
 //! Under faults the way back may be lost: a late request or an expiry changes etcd, or Synod
 //! compacts what etcd still needs. A return must then be refused.
@@ -26,11 +26,11 @@
 //! # What is left out
 //! The model has one agreed state in Synod's own store, so it has neither etcd's consensus nor its
 //! hash. Diagrams do not show it. Runs have no users, no watches of clients, no quotas, no lost
-//! disks of Synod, and no changes of members. The tasks of the move have exact clocks, and a request
-//! that feeds etcd arrives within the settling time or never.
+//! disks of Synod, and no changes of members. The tasks of the move have exact clocks, and a
+//! request that feeds etcd arrives within the settling time or never.
 //!
-//! A replaced source takes only puts until Synod has noticed it, unless it lacks a standby's witness.
-//! The answers to clients are not judged from the replacement until the forced switch.
+//! A replaced source takes only puts until Synod has noticed it, unless it lacks a standby's
+//! witness. The answers to clients are not judged from the replacement until the forced switch.
 
 mod clients;
 mod connection;

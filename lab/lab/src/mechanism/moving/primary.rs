@@ -14,7 +14,8 @@ use super::history::StoreView;
 use super::member::{Member, MemorySpool};
 use super::saved_copy::Disk;
 
-/// It borrows the clock of a member of the standby. An order at a primary uses no source and no disk.
+/// It borrows the clock of a member of the standby. An order at a primary uses no source and no
+/// disk.
 pub struct Primary(pub Member);
 
 impl Host for Primary {

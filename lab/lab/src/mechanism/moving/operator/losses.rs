@@ -19,7 +19,8 @@ const FORCE: &str = "synod move switch --force";
 const REFUSALS_MAX: u32 = 3;
 
 impl Operator {
-    /// Loses the source, and forces a switch. If the copy is not fit for that, the source is repaired.
+    /// Loses the source, and forces a switch. If the copy is not fit for that, the source is
+    /// repaired.
     pub(super) async fn lose_source(&self) {
         let shared = &self.shared;
         shared.at_etcd(|etcd, _| etcd.is_lost = true);
@@ -32,7 +33,8 @@ impl Operator {
         }
     }
 
-    /// Lets the feed stand still for long. The source goes on meanwhile, and may compact beyond the copy.
+    /// Lets the feed stand still for long. The source goes on meanwhile, and may compact beyond the
+    /// copy.
     pub(super) async fn suffer_outage(&self) {
         let shared = &self.shared;
         let time = shared.config.unit * 2 + shared.up_to(shared.config.unit * 4);

@@ -1,5 +1,5 @@
-//! Forced orders while the other cluster runs. They come after the faults, because a cluster that is
-//! only cut off cannot be told from a lost one.
+//! Forced orders while the other cluster runs. They come after the faults, because a cluster that
+//! is only cut off cannot be told from a lost one.
 
 use synod_database::move_state::{Order, Phase};
 use synod_database::moving::{MoveError, orders};
