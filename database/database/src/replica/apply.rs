@@ -185,7 +185,7 @@ fn finish_batch<K: Kv>(
     }
     for span in base.state.store.take_broken_history() {
         unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
-        base.impairment.has_given_up_keys = true;
+        base.impairment.given_up += 1;
     }
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);

@@ -26,8 +26,8 @@ pub(super) struct Impairment {
     pub is_lost: bool,
     /// Whether entries may be missing, so that shards must be neither copied nor cleared.
     pub has_holes: bool,
-    /// Whether an entry has replaced or deleted lost keys since this was last reset.
-    pub has_given_up_keys: bool,
+    /// How often entries have replaced or deleted lost keys since the start.
+    pub given_up: u64,
 }
 
 impl Impairment {

@@ -84,6 +84,8 @@ pub struct DamageReport {
     pub must_recover: bool,
     /// The committed entries that were refused since the start, because they depend on lost data.
     pub refused: u64,
+    /// How often entries have replaced or deleted lost keys since the start.
+    pub given_up: u64,
     /// The entries that other members have restored since the start.
     pub restored: u64,
     /// The bytes of their answers.
@@ -168,6 +170,7 @@ impl<K: Kv> Repairs<K> {
             replaced: replacement.successes,
             must_recover: questions.may_recover && cannot_replace && stalled_at.is_some(),
             refused: questions.refused,
+            given_up: impairment.given_up,
             restored: questions.restored,
             fetched_bytes: questions.fetched_bytes,
         }
@@ -549,12 +552,12 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     record_lost_keys(base, out);
     let entry = base.state.point.index.next();
     let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
-    base.impairment.has_given_up_keys = false;
+    let given_up = base.impairment.given_up;
     base.state.store.set_tolerance(tolerance);
     apply(base, sharding, base.state.boot, first, out);
     base.state.store.set_tolerance(Tolerance::Strict);
     let is_refused = tolerance == Tolerance::Refusing && base.state.point.index >= entry;
-    if is_first_time && (is_refused || base.impairment.has_given_up_keys) {
+    if is_first_time && (is_refused || base.impairment.given_up > given_up) {
         // The replies leave after this job. A replay could not find this outcome in the log.
         base.persist(out);
     }

@@ -14,16 +14,20 @@
 //! snapshot. Then an item has no sound copy: no repair is required, and a watch may end with an
 //! error. The check of quotas allows for lost blocks in every world: they take no room, and the
 //! compacted versions that only they point to stay until the repair.
+//!
+//! A change at the only holder of a shard gives up its lost keys. The oracle cannot know which keys
+//! these were, so the run ends there. The judge of the last copy tests that case in every world.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
 use synod_database::raft::Mode;
-use synod_database::replica::DamageReport;
+use synod_database::replica::{DamageReport, Replica};
 use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
+use synod_storage::kv::MemoryKv;
 
 use super::driver::{Driver, Start};
 use super::nodes::Nodes;
@@ -189,6 +193,14 @@ impl BitRot {
         self.orders.add(node, order, self.draw.below(u64::MAX));
     }
 
+    /// Whether a damaged member has given up lost keys, and is the only one to hold some shard.
+    pub fn has_lost_last_copy(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
+        let has_given_up =
+            |it: &&Replica<MemoryKv>| it.is_divided() && it.is_damaged() && it.damage().given_up > 0;
+        let damaged = self.damaged.iter().filter_map(|node| view.replica(*node));
+        damaged.filter(has_given_up).any(|replica| is_only_holder(replica, view, members))
+    }
+
     /// Whether a reply only says that damage was met. Its client learns nothing from it.
     pub fn explains(&self, from: NodeId, reply: &Reply, has_shards: bool) -> bool {
         let error = match reply {
@@ -231,8 +243,13 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
         return true;
     }
-    replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage())).any(|damaged| {
-        let mut own = damaged.shard_map().iter().filter(|(span, _)| damaged.held_keys().covers(span));
-        own.any(|(span, _)| replicas().filter(|replica| replica.held_keys().covers(&span)).count() == 1)
-    })
+    let mut divided = replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage()));
+    divided.any(|replica| is_only_holder(replica, view, members))
+}
+
+/// Whether a replica holds a shard that no other running member holds.
+fn is_only_holder(replica: &Replica<MemoryKv>, view: &dyn Nodes, members: &[NodeId]) -> bool {
+    let replicas = || members.iter().filter_map(|node| view.replica(*node));
+    let mut own = replica.shard_map().iter().filter(|(span, _)| replica.held_keys().covers(span));
+    own.any(|(span, _)| replicas().filter(|it| it.held_keys().covers(&span)).count() == 1)
 }

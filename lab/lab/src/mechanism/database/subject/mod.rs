@@ -95,6 +95,8 @@ pub struct DatabaseSubject {
     illness: Option<Illness>,
     strain: Option<Strain>,
     rot: Option<BitRot>,
+    /// Whether the damage has left keys without any copy, after which nothing can be judged.
+    has_lost_keys: bool,
     last_copy: Option<LastCopyJudge>,
     truth: Option<TruthJudge>,
     /// What a check has found while a node started.
@@ -176,6 +178,7 @@ impl DatabaseSubject {
             illness,
             detector_flaw: None,
             rot: BitRot::of(plan),
+            has_lost_keys: false,
             damage_flaw: None,
             durability: Durability::default(),
             comparison: ReplicaComparison::default(),
@@ -218,6 +221,10 @@ impl DatabaseSubject {
         if let Some(violation) = self.violation.take() {
             return Err(violation);
         }
+        self.look_for_lost_keys(view)?;
+        if self.has_lost_keys {
+            return Ok(None);
+        }
         if self.rot.as_ref().is_some_and(|rot| rot.hides_values) {
             self.watchers.unreadable_through = self.oracle.revision();
         }
@@ -249,6 +256,18 @@ impl DatabaseSubject {
         }
         self.maintain(view, is_tick_due, clients)?;
         self.driver.intervene(clients)
+    }
+
+    /// Ends the checks when the only copy of a shard has given up keys.
+    fn look_for_lost_keys(&mut self, view: &dyn Nodes) -> Result<(), Violation> {
+        let is_lost = |rot: &BitRot| rot.has_lost_last_copy(view, &self.operator.members);
+        if self.has_lost_keys || !self.rot.as_ref().is_some_and(is_lost) {
+            return Ok(());
+        }
+        self.has_lost_keys = true;
+        self.driver.count("damage.runs that end with lost keys");
+        self.leases.judge_all(&self.oracle)?;
+        self.pool.judge_remaining(view.time())
     }
 
     /// Begins the recovery, and sends probes to the survivors.
@@ -433,8 +452,8 @@ impl Subject for DatabaseSubject {
     ) -> Result<(Node, GuardedReplica), String> {
         let config = self.replica_config(boot.node);
         let engine = boot.persisted.unwrap_or_default();
-        if let Some((judge, outcomes)) = self.last_copy.as_mut().zip(self.driver.outcomes_at_start(boot.node))
-        {
+        let judge = self.last_copy.as_mut().filter(|_| !self.has_lost_keys);
+        if let Some((judge, outcomes)) = judge.zip(self.driver.outcomes_at_start(boot.node)) {
             let disk = Disk { config: config.clone(), engine: &engine, log: log.writes(), outcomes };
             self.violation = self.violation.take().or(judge.judge(disk, &self.oracle).err());
         }
@@ -512,6 +531,9 @@ impl Subject for DatabaseSubject {
         reply: Reply,
         clients: &mut Clients<Node>,
     ) -> Result<(), Violation> {
+        if self.has_lost_keys {
+            return Ok(());
+        }
         let has_met_damage =
             self.rot.as_ref().is_some_and(|rot| rot.explains(from, &reply, self.planner.is_some()));
         if let Reply::Watch(output) = &reply {
@@ -573,11 +595,11 @@ impl Subject for DatabaseSubject {
     }
 
     fn on_timer(&mut self, token: u64, clients: &mut Clients<Node>) -> Result<(), Violation> {
-        self.fire(token, clients)
+        if self.has_lost_keys { Ok(()) } else { self.fire(token, clients) }
     }
 
     fn check(&mut self, view: &ClusterView<'_, Self>, step: &Step<'_, Node>) -> Result<(), Violation> {
-        self.check_after_step(view, step)
+        if self.has_lost_keys { Ok(()) } else { self.check_after_step(view, step) }
     }
 
     fn heal(
@@ -590,11 +612,11 @@ impl Subject for DatabaseSubject {
     }
 
     fn progressed(&mut self, view: &ClusterView<'_, Self>, _: &[NodeId]) -> bool {
-        self.has_recovered(view)
+        self.has_lost_keys || self.has_recovered(view)
     }
 
     fn check_end(&mut self, view: &ClusterView<'_, Self>) -> Result<(), Violation> {
-        self.check_at_end(view)
+        if self.has_lost_keys { Ok(()) } else { self.check_at_end(view) }
     }
 
     fn exercised(&self) -> Vec<(&'static str, u64)> {
@@ -632,6 +654,11 @@ impl Subject for DatabaseSubject {
         counts.extend(self.maintainers.counts.clone());
         counts.extend(self.driver.counts.clone());
         counts
+    }
+
+    fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
+        let reason = "the only copy of a shard has lost keys";
+        Vec::from_iter(self.has_lost_keys.then_some(("liveness", reason)))
     }
 
     fn message_bytes(&self, message: &Message) -> usize {
