@@ -24,6 +24,25 @@ fn explained(failure: Failure) -> Failure {
     if is_unknown_service(&failure) { Failure::refused(text) } else { failure }
 }
 
+/// One endpoint. After a restore or a forced start, the endpoints may belong to two clusters, so
+/// the proof of a history must come from the same one as the data.
+pub struct Member {
+    /// As the user wrote it.
+    pub endpoint: String,
+    /// It calls no other endpoint.
+    pub client: Client,
+    pub channel: Channel,
+}
+
+impl Member {
+    /// Connects to the first healthy endpoint, beginning with number `first`.
+    pub async fn connect(all: &Client, first: usize) -> Result<Member, Failure> {
+        let (number, channel) = all.connect(first).await?;
+        let (endpoint, client) = all.each().nth(number).expect("a client connects to its own endpoints");
+        Ok(Member { endpoint, client, channel })
+    }
+}
+
 /// Asks for a frame without changes, which tells only where the cluster is.
 pub const PRESENT: Wanted = Wanted { after: None, marked: i64::MAX, users: None, lists_leases: false };
 

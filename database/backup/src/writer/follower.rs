@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_cli_support::Failure;
+use synod_cli_support::{Exit, Failure};
 use synod_client::Client;
 use synod_client::errors::{COMPACTED, FUTURE_REVISION};
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{End, Job, RETRY_AFTER, Trouble, Writer, timed};
 use crate::catalogue::Position;
+use crate::cluster::Member;
 use crate::encryption::Sealer;
 use crate::target::Proof;
 use crate::{cluster, piece};
@@ -31,6 +32,8 @@ const MERGED_PIECES_MIN: usize = 16;
 pub struct Follower<'w> {
     writer: &'w Writer<'w>,
     client: Client,
+    /// The member that has served the last step. Each new one costs a login.
+    member: Option<Member>,
     /// The end of the pieces; `None` at the beginning and after a gap.
     position: Option<Position>,
     wanted: Wanted,
@@ -75,6 +78,7 @@ impl<'w> Follower<'w> {
         Follower {
             writer,
             client: writer.job.client.clone(),
+            member: None,
             position,
             wanted: Wanted { marked: position.map_or(i64::MAX, |it| it.revision - 1), ..Wanted::default() },
             leases: None,
@@ -91,13 +95,18 @@ impl<'w> Follower<'w> {
         loop {
             let next = Instant::now() + self.writer.job.arguments.every;
             let is_last = is_stopping.get();
-            let result = match self.step().await {
+            let had_member = self.member.is_some();
+            let result = match self.step_at_member().await {
                 Ok(true) if is_last => return End::Stopped,
                 Ok(is_current) => Ok(is_current),
                 Err(Halt::End(end)) => return end,
                 Err(Halt::Retry(failure)) => {
                     // A member that is corrupt answers, so the client would stay with it.
                     self.client.rotate();
+                    if had_member && failure.exit == Exit::Unreachable {
+                        // The loss of one member is no reason for a pause or a warning.
+                        continue;
+                    }
                     Err(failure)
                 }
             };
@@ -109,17 +118,28 @@ impl<'w> Follower<'w> {
         }
     }
 
+    /// Takes a step, and keeps its member unless it has failed.
+    async fn step_at_member(&mut self) -> Result<bool, Halt> {
+        let member = match self.member.take() {
+            Some(member) => member,
+            None => Member::connect(&self.client, 0).await?,
+        };
+        let is_current = self.step(&member).await?;
+        self.member = Some(member);
+        Ok(is_current)
+    }
+
     /// Returns whether the backup has reached the revision that the cluster had.
-    async fn step(&mut self) -> Result<bool, Halt> {
+    async fn step(&mut self, member: &Member) -> Result<bool, Halt> {
         let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
         self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
         self.wanted.after = self.position.map(|it| it.revision);
-        let fetched = timed(cluster::frame(&self.client, &self.wanted), |frame| frame.millis).await;
+        let fetched = timed(cluster::frame(&member.client, &self.wanted), |frame| frame.millis).await;
         let (mut frame, reading) = match fetched {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
                 // A restored cluster has compacted everything, and needs a new line instead.
                 let record = self.writer.record.borrow().clone();
-                self.report(record).await?;
+                self.report(member, record).await?;
                 let revision = self.wanted.after;
                 let text = "the cluster has compacted changes that the backup lacks, so it has a gap";
                 tracing::warn!(revision, "{text}");
@@ -152,7 +172,7 @@ impl<'w> Follower<'w> {
             // A target that is gone fails the piece, so the report after it would never be sent.
             let has_snapshot = record.has_snapshot && self.position.is_some() && self.writer.is_sound();
             let fetched = record.fetched.max(frame.until);
-            self.report(Record { fetched, saved, has_snapshot, ..record }).await?;
+            self.report(member, Record { fetched, saved, has_snapshot, ..record }).await?;
             self.store(&frame, millis).await?;
         }
         self.complete_millis = millis;
@@ -161,7 +181,8 @@ impl<'w> Follower<'w> {
         let has_snapshot = self.writer.is_sound();
         let record = self.writer.record.borrow().clone();
         if record.saved != saved || record.users != users || record.has_snapshot != has_snapshot {
-            self.report(Record { saved, users, saved_millis: millis, has_snapshot, ..record }).await?;
+            self.report(member, Record { saved, users, saved_millis: millis, has_snapshot, ..record })
+                .await?;
         }
         self.merge(millis).await?;
         Ok(is_current)
@@ -175,13 +196,13 @@ impl<'w> Follower<'w> {
         self.small = SmallPieces::default();
     }
 
-    /// Checks that the cluster's record is this writer's. If `record` is news, it replaces that
+    /// Checks that the record at a member is this writer's. If `record` is news, it replaces that
     /// first.
-    async fn report(&self, record: Record) -> Result<(), Halt> {
+    async fn report(&self, member: &Member, record: Record) -> Result<(), Halt> {
         let least = self.writer.record.borrow().fetched;
         let is_news = *self.writer.record.borrow() != record;
         let change = is_news.then(|| RecordChange::Report(record.clone(), least));
-        let records = cluster::records(&self.client, change).await?;
+        let records = cluster::records(&member.client, change).await?;
         match records
             .into_iter()
             .map(|(it, _)| it)

@@ -32,6 +32,7 @@ use self::brake::Brake;
 use self::clock::{LeaderClock, Reading};
 use self::follower::Follower;
 use crate::catalogue::{Line, Position, Settings};
+use crate::cluster::Member;
 use crate::encryption::Recipient;
 use crate::target::Target;
 use crate::{cluster, encryption};
@@ -201,17 +202,33 @@ impl Writer<'_> {
         self.has_snapshot() && self.failed_snapshots.get().max(self.failed_checks.get()) < FAILURES_MAX
     }
 
-    /// Waits until the cluster's record has a revision. No file may have a later one. Fails if the
-    /// cluster has lost that record, because its revision may then be of another history.
-    async fn witnessed(&self, revision: Revision) -> Result<(), Failure> {
+    /// Chooses a member that has the history of this line. It is a random one, so that another is
+    /// tried after a failure.
+    async fn any_member(&self) -> Result<Member, Failure> {
+        let first = synod_transport::random() as usize % self.job.client.endpoints();
+        let member = Member::connect(self.job.client, first).await?;
+        self.check_record(&member).await.map(|()| member)
+    }
+
+    /// Waits until the cluster's record has a revision that `member` has sent. No file may have a
+    /// later one. Fails if the member has lost that record meanwhile.
+    async fn witnessed(&self, member: &Member, revision: Revision) -> Result<(), Failure> {
         while self.record.borrow().fetched < revision {
             sleep(self.job.arguments.every.min(RETRY_AFTER) / 5).await;
         }
+        self.check_record(member).await
+    }
+
+    /// Fails unless a member has this writer's record. Without it, its history may be another one.
+    async fn check_record(&self, member: &Member) -> Result<(), Failure> {
         let own = self.record.borrow().clone();
         let is_kept = |(it, _): &(Record, _)| it.writer == own.writer && it.fetched >= own.fetched;
-        let records = cluster::records(self.job.client, None).await?;
+        let records = cluster::records(&member.client, None).await?;
         if !records.iter().any(is_kept) {
-            return Err(Failure::refused("the cluster has lost the backup's record"));
+            return Err(Failure::refused(format!(
+                "the cluster at {} lacks the backup's record",
+                member.endpoint
+            )));
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Base, End, RETRY_AFTER, Trouble, Writer, timed};
 use crate::catalogue::{Hash, Note, Position};
-use crate::cluster;
+use crate::cluster::{self, Member};
 use crate::encryption::Sealer;
 use crate::target::Proof;
 
@@ -81,13 +81,11 @@ impl Writer<'_> {
     }
 
     async fn save_snapshot(&self) -> Result<(), Failure> {
-        // Another member is tried after a failure, since this one may be damaged.
-        let first = synod_transport::random() as usize % self.job.client.endpoints();
-        let (_, channel) = self.job.client.connect(first).await?;
+        let member = self.any_member().await?;
         let earlier_bytes = self.later_bytes.get();
         let mut upload = None;
-        let sent = match self.send_snapshot(channel, &mut upload).await {
-            Ok(snapshot) => self.announce(snapshot).await.map(|()| snapshot),
+        let sent = match self.send_snapshot(member.channel.clone(), &mut upload).await {
+            Ok(snapshot) => self.announce(&member, snapshot).await.map(|()| snapshot),
             failed => failed,
         };
         let base = match (sent, upload) {
@@ -113,8 +111,8 @@ impl Writer<'_> {
     }
 
     /// Stores the size before the snapshot shows, so that a later writer can tell if it is whole.
-    async fn announce(&self, snapshot: Base) -> Result<(), Failure> {
-        self.witnessed(snapshot.at.revision).await?;
+    async fn announce(&self, member: &Member, snapshot: Base) -> Result<(), Failure> {
+        self.witnessed(member, snapshot.at.revision).await?;
         let path = self.line.note_path(Note::Size(snapshot.bytes), snapshot.at, snapshot.millis);
         self.job.target.put(&path, Vec::new()).await
     }
@@ -176,13 +174,14 @@ impl Writer<'_> {
 
     async fn save_hash(&self) -> Result<(), Failure> {
         let ask = async |channel| client::maintenance(channel).hash_kv(HashKvRequest { revision: 0 }).await;
-        let found = self.job.client.call_patiently(Repeat::Allowed, ask).await?;
+        let member = self.any_member().await?;
+        let found = member.client.call_patiently(Repeat::Allowed, ask).await?;
         let hash = Hash {
             revision: found.hash_revision,
             compacted: found.compact_revision.max(0),
             hash: found.hash,
         };
-        self.witnessed(hash.revision).await?;
+        self.witnessed(&member, hash.revision).await?;
         self.job.target.put(&self.line.hash_path(hash), Vec::new()).await
     }
 
