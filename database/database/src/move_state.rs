@@ -113,6 +113,8 @@ pub(crate) struct Fence {
 impl Fence {
     /// An operator has lifted it, and that standby cannot raise it again.
     pub const OVERRULED: Fence = Fence { epoch: u32::MAX, is_raised: false };
+    /// A fence that an operator has raised. A standby's first epoch is later.
+    pub(crate) const BY_HAND: Fence = Fence { epoch: 0, is_raised: true };
 }
 
 /// What protects the last copy of a standby. It is stored apart, so 0.1.4 still opens the store.
@@ -231,6 +233,8 @@ pub(crate) enum Step {
     Complete(u64, Duration),
     /// A standby raises or lifts its fence.
     Fence(bool),
+    /// A standby that already leads raises its fence in place of one by hand.
+    TakeFence,
     /// A standby or a fenced primary begins to lead without the other cluster. It skips and
     /// compacts this many revisions, so that clients do not keep what the other one has told them.
     Force {
@@ -332,6 +336,7 @@ variants!(Step {
     24 => Saved(revision),
     25 => Revert { page, revision, skipped },
     26 => FallBehind(reason),
+    27 => TakeFence,
 });
 
 impl MoveState {
@@ -360,6 +365,11 @@ impl MoveState {
     /// Whether another cluster may lead in this one's place, so that its clients must be refused.
     pub fn is_fenced(&self) -> bool {
         self.fenced_by().is_some()
+    }
+
+    /// Whether the fence is an operator's, and no standby has taken its place.
+    pub(crate) fn is_fenced_by_hand(&self) -> bool {
+        self.fences.values().any(|fence| *fence == Fence::BY_HAND)
     }
 
     /// Whether a standby has ever fenced this cluster.
@@ -429,6 +439,7 @@ impl MoveState {
                 Step::Fence(is_raised) => {
                     known <= Some(&fence(*is_raised)) && self.fenced_by().is_none_or(|other| other == *id)
                 }
+                Step::TakeFence => known <= Some(&fence(true)) && self.is_fenced_by_hand(),
                 Step::Mirror { .. } | Step::Leases(_) => known == Some(&fence(true)),
                 Step::Witness { .. } => true,
                 _ => false,
@@ -450,7 +461,8 @@ impl MoveState {
             | Step::Unequal
             | Step::Note { .. } => phase != Finished,
             Step::Complete(..) => phase.source_leads(),
-            Step::Fence(_) | Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
+            Step::Fence(_) | Step::TakeFence => false,
+            Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
             // It concerns no move of this cluster, and so has no epoch.
             Step::Lapse { .. } => return true,
             Step::Witnessed(_) => self.is_standby && phase.is_under_way(),
@@ -526,6 +538,7 @@ impl MoveChange {
             | Step::Witnessed(_)
             | Step::Saved(_)
             | Step::Revert { .. }
+            | Step::TakeFence
             | Step::FallBehind(_) => Level::WITNESSES,
             _ if self.standby.is_some() => Level::FENCES,
             _ => Level::MOVE,
@@ -556,6 +569,7 @@ impl fmt::Debug for MoveChange {
             Step::Complete(..) => f.write_str("the copy is complete"),
             Step::Fence(true) => f.write_str("raise a fence"),
             Step::Fence(false) => f.write_str("lift a fence"),
+            Step::TakeFence => f.write_str("replace a fence by hand"),
             Step::Force { .. } | Step::ForceStale { .. } => f.write_str("lead by force"),
             Step::Witness { revision, .. } => write!(f, "leave a witness of revision {revision}"),
             Step::AskWitness => f.write_str("ask for the witness"),

@@ -95,12 +95,8 @@ pub async fn change(
                 return Ok(None);
             }
             match pass_on(host, operation, &permit).await {
-                Err(
-                    MoveError::NotSent(_)
-                    | MoveError::LoginRefused(_)
-                    | MoveError::Fenced
-                    | MoveError::Outdated,
-                ) => pause(host, state.epoch).await,
+                Err(MoveError::Fenced | MoveError::Outdated) => pause(host, state.epoch).await,
+                Err(error) if error.is_unsent() => pause(host, state.epoch).await,
                 result => return result.map(Some),
             }
         }

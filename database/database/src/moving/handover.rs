@@ -13,7 +13,7 @@ use synod_storage::mvcc::{LeaseId, Operation};
 use super::feedback::Feedback;
 use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
 use super::leader::Leader;
-use super::primary::FENCED_BY_HAND;
+use super::standby::is_fence_by_hand;
 use super::upkeep::fence;
 use crate::move_state::{Order, Phase, Step};
 
@@ -211,8 +211,14 @@ impl<H: Host> Leader<'_, H> {
                  stop {name} first. If only a proxy answers, restart this cluster with a --follow at which nothing \
                  listens"
             ),
-            // Another standby may lead already. A fence by hand is as good as a stop.
-            Err(MoveError::Obstacle(text)) if self.is_standby() && text != FENCED_BY_HAND => text,
+            Err(MoveError::OtherCluster(text)) => format!(
+                "{text}\nThat cluster may take the changes of your clients, so stop it first. If it is unrelated, \
+                 restart this cluster with a --follow at which nothing listens"
+            ),
+            // That is as good as a stop.
+            Err(error) if is_fence_by_hand(&error) => return Ok(()),
+            // Another standby may lead already.
+            Err(MoveError::Obstacle(text)) if self.is_standby() => text,
             Err(_) if state.equal.is_none() && can_switch && !self.is_standby() => {
                 "the copy was never compared with etcd, and may lack acknowledged writes".to_owned()
             }

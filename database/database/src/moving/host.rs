@@ -92,6 +92,9 @@ pub enum MoveError {
     /// The source runs, but refuses this cluster's password or certificate. Nothing has changed.
     #[error("{0}")]
     LoginRefused(String),
+    /// A cluster with another id answers at the source's address. The request was not sent.
+    #[error("{0}")]
+    OtherCluster(String),
     /// There was no answer, and a change may still take effect.
     #[error("{0}")]
     Unavailable(String),
@@ -124,7 +127,12 @@ pub enum MoveError {
 impl MoveError {
     /// Whether the same request may succeed soon.
     pub fn is_transient(&self) -> bool {
-        matches!(self, MoveError::NotSent(_) | MoveError::LoginRefused(_) | MoveError::Unavailable(_))
+        self.is_unsent() || matches!(self, MoveError::Unavailable(_))
+    }
+
+    /// Whether the request has failed before the source could execute it.
+    pub fn is_unsent(&self) -> bool {
+        matches!(self, MoveError::NotSent(_) | MoveError::LoginRefused(_) | MoveError::OtherCluster(_))
     }
 }
 

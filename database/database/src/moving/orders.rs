@@ -10,7 +10,7 @@ use super::host::{
     within,
 };
 use super::leader::Leader;
-use super::primary::{AWAITS_SIGN_OF_LIFE, BY_HAND_EPOCH, FENCED};
+use super::primary::{AWAITS_SIGN_OF_LIFE, FENCED};
 use crate::held_keys_of;
 use crate::move_state::{Fence, MoveState, Order, Phase, Step};
 
@@ -118,7 +118,7 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
         return obstacle("a cluster with shards cannot be fenced; stop its members instead");
     }
     let steps = [Step::Fence(true)];
-    let changes = changes_of(Some(host.entropy() as u32), BY_HAND_EPOCH, &steps);
+    let changes = changes_of(Some(host.entropy() as u32), Fence::BY_HAND.epoch, &steps);
     match check_replies(&steps, host.propose(changes).await) {
         // A standby has been quicker.
         Err(MoveError::Outdated) if host.progress().state.is_fenced() => Ok(()),

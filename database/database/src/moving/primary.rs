@@ -25,12 +25,9 @@ pub const FENCED: &str = "this cluster is fenced, because its counterpart leads;
 /// A fenced primary that is told to lead by force has this as its refusal for a while. The next
 /// request of its standby removes it, at whichever member it arrives.
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
-/// What a primary with a fence by hand answers to every standby. Another cluster may lead in its
-/// place.
+/// What a primary with a fence by hand answers to every standby, until one says that it leads.
 pub(super) const FENCED_BY_HAND: &str =
     "the primary was fenced by hand. If no other cluster leads, `synod move back --force` there lifts that";
-/// The epoch of a fence that an operator has raised. A standby's first one is later.
-pub(super) const BY_HAND_EPOCH: u32 = 0;
 /// The epoch in which a standby calls after its move is finished.
 const FINISHED_EPOCH: u32 = u32::MAX;
 /// No question about the witness has more bytes.
@@ -80,10 +77,7 @@ impl Exchange {
         } else if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
         }
-        if let Some(other) = state.fenced_by().filter(|other| *other != self.id) {
-            if state.fences[&other].epoch != BY_HAND_EPOCH {
-                return obstacle("another standby has taken over from the primary; follow that one");
-            }
+        if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
             // A standby that only follows is no reason to keep a fence by hand.
             let leads = self.epoch == FINISHED_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
             if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
@@ -91,6 +85,8 @@ impl Exchange {
                 propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
             }
             return obstacle(FENCED_BY_HAND);
+        } else if !state.is_fenced_by_hand() && state.fenced_by().is_some_and(|other| other != self.id) {
+            return obstacle("another standby has taken over from the primary; follow that one");
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {

@@ -10,6 +10,7 @@ use synod_storage::mvcc::{LeaseId, Revision};
 
 use super::host::{Exchange, Host, MoveError, Primary, Source as _, changes_of};
 use super::leader::Leader;
+use super::primary::FENCED_BY_HAND;
 use crate::codec::Codec as _;
 use crate::move_state::{Fence, Step};
 
@@ -106,7 +107,10 @@ impl<H: Host> Leader<'_, H> {
         &self,
         epoch: u32,
     ) -> Result<(Revision, BTreeMap<LeaseId, i64>), MoveError> {
-        let primary = self.exchange(epoch, &[Step::Fence(true)], true).await?;
+        let primary = match self.exchange(epoch, &[Step::Fence(true)], true).await {
+            Err(error) if is_fence_by_hand(&error) => self.exchange(epoch, &[Step::TakeFence], true).await?,
+            answer => answer?,
+        };
         self.check_origin(&primary).await?;
         Ok((primary.revision, primary.leases))
     }
@@ -152,15 +156,24 @@ impl<H: Host> Leader<'_, H> {
         let state = self.host.progress().state;
         let Some(forced_at) = state.forced_at.filter(|_| state.is_standby) else { return };
         let first_own = forced_at.saturating_add_unsigned(self.host.config().skipped_revisions);
-        let steps = vec![Step::Fence(true).to_bytes()];
-        let request = Exchange { id: state.id, epoch: state.epoch, steps, ..Exchange::default() };
+        let is_done = async |step: Step| {
+            let request =
+                Exchange { epoch: state.epoch, steps: vec![step.to_bytes()], ..Exchange::of(state.id) };
+            self.source().exchange(request).await.is_ok()
+        };
         loop {
             match self.source().revision().await {
                 // A successor of this cluster may have taken the primary's address and id.
                 Ok(revision) if revision >= first_own => return,
-                Ok(_) if self.source().exchange(request.clone()).await.is_ok() => return,
+                Ok(_) if is_done(Step::Fence(true)).await => return,
+                Err(error) if is_fence_by_hand(&error) && is_done(Step::TakeFence).await => return,
                 _ => self.host.sleep(self.host.config().unit).await,
             }
         }
     }
+}
+
+/// Whether a primary has refused a request because an operator has fenced it.
+pub(super) fn is_fence_by_hand(error: &MoveError) -> bool {
+    matches!(error, MoveError::Obstacle(text) if text == FENCED_BY_HAND)
 }

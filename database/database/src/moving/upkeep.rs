@@ -101,9 +101,24 @@ impl<H: Host> Leader<'_, H> {
         if own != theirs {
             // The keys of an ended lease go before it.
             self.catch_up().await?;
+            if self.has_keys_of(own.keys().filter(|id| !theirs.contains_key(id)))? {
+                // etcd may have been replaced, and the feed may not have noticed that yet.
+                self.check_same_history().await?;
+            }
             self.set_leases(epoch, &own, &theirs).await?;
         }
         self.follow_compactions().await
+    }
+
+    /// Whether this cluster has a key with one of these leases.
+    fn has_keys_of<'l>(&self, leases: impl Iterator<Item = &'l LeaseId>) -> Result<bool, MoveError> {
+        let view = self.host.view()?;
+        for id in leases {
+            if !view.lease_keys(*id)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The leases of this cluster, with their seconds to live.
@@ -131,6 +146,8 @@ impl<H: Host> Leader<'_, H> {
             let middle = gone.midpoint(kept);
             *if self.source().is_compacted(middle).await? { &mut gone } else { &mut kept } = middle;
         }
+        // The compaction of another history must not remove the past of this one.
+        self.check_same_history().await?;
         self.compact(kept).await
     }
 

@@ -252,3 +252,21 @@ fn a_stale_copy_is_not_given_up_for_another_history() {
     member.run(pin!(copy::run(&member)));
     assert!(member.progress().state.parting().is_some_and(|it| it.contains("revision 2 a second time")));
 }
+
+// Guarantee (cluster): A copy keeps its leases and its history if etcd was replaced a moment ago.
+#[test]
+fn the_leases_and_compactions_of_another_history_are_not_copied() {
+    for has_lease in [true, false] {
+        let member = Member::following_source(Costly::new(Link::Fast));
+        for revision in 2..=3 {
+            let operation = put("own".to_owned(), if has_lease { LEASE.0 } else { 0 });
+            member.step(Step::Mirror { revision, operation });
+            member.source.apply(&put("other".to_owned(), 0)).unwrap();
+        }
+        member.source.apply(&Operation::Compact { revision: 3 }).unwrap();
+        let result = member.run(pin!(member.leader().follow_leases_and_compactions()));
+        assert!(matches!(result, Some(Err(MoveError::Parted(_)))), "{result:?}");
+        assert_eq!(member.leader().own_leases().unwrap().len(), usize::from(has_lease));
+        assert!(member.view().unwrap().compacted() < 3);
+    }
+}

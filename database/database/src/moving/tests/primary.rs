@@ -3,6 +3,7 @@
 use super::super::host::Asked;
 use super::*;
 use crate::codec::Codec as _;
+use crate::move_state::Fence;
 
 const STANDBY: u32 = 7;
 
@@ -117,6 +118,26 @@ fn a_fence_by_hand_stays_while_a_standby_leads() {
         assert_eq!(primary.run(order).unwrap().is_ok(), is_lifted);
         assert_eq!(primary.progress().state.is_fenced(), !is_lifted);
     }
+}
+
+// Guarantee (cluster): After a fence by hand, only one standby takes over, and a forced return overrules it.
+#[test]
+fn a_standby_that_leads_takes_the_place_of_a_fence_by_hand() {
+    let primary = Member::with_revisions(2);
+    primary.run(pin!(orders::fence(&primary)));
+    let take = |id| {
+        let call = Exchange { epoch: 3, steps: vec![Step::TakeFence.to_bytes()], ..Exchange::of(id) };
+        call.receive(&*primary.view().unwrap(), |it| primary.propose(it)).now_or_never().unwrap()
+    };
+    assert_eq!(take(STANDBY), Ok(()));
+    assert_eq!(primary.progress().state.fenced_by(), Some(STANDBY));
+    assert!(take(STANDBY + 1).unwrap_err().to_string().contains("another standby"));
+
+    let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
+    assert_eq!(primary.run(pin!(orders::order(&primary, back))), Some(Ok(())));
+    assert_eq!(primary.progress().state.fences.get(&STANDBY), Some(&Fence::OVERRULED));
+    assert_eq!(take(STANDBY), Ok(()));
+    assert!(primary.progress().state.takes_changes());
 }
 
 // Guarantee (cluster): Standbys whose first copies fail do not cost a sound one its witness.

@@ -213,6 +213,10 @@ impl<K: Kv> State<K> {
             Step::Fence(is_raised) => {
                 moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
             }
+            Step::TakeFence => {
+                moving.fences.retain(|_, fence| !fence.is_raised);
+                moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised: true })));
+            }
             Step::Force { skipped } | Step::ForceStale { skipped } | Step::Revert { skipped, .. } => {
                 if let Err(error) = self.store.bump_revision(skipped) {
                     return Reply::Applied { revision, outcome: Err(error) };

@@ -338,7 +338,9 @@ impl From<MoveError> for RequestError {
             MoveError::Obstacle(_) | MoveError::Diverged(_) | MoveError::Parted(_) => {
                 own(Code::FailedPrecondition)
             }
-            MoveError::NotSent(_) | MoveError::LoginRefused(_) => own(Code::Unavailable),
+            MoveError::NotSent(_) | MoveError::LoginRefused(_) | MoveError::OtherCluster(_) => {
+                own(Code::Unavailable)
+            }
             // Clients know this text, and that the outcome is open.
             _ => {
                 tracing::debug!(%error, "a request has failed during the move");

@@ -247,8 +247,9 @@ impl Connections {
             return Ok(());
         }
         let name = connection.member.name();
-        Err(MoveError::NotSent(format!(
-            "expected the cluster {expected:x} at {name}, found {found:x}; check --follow"
+        Err(MoveError::OtherCluster(format!(
+            "expected the cluster {expected:x} at {name}, found {found:x}. Either --follow is wrong, or the \
+             source was restored or started anew, and this cluster may have the last copy of its data"
         )))
     }
 

@@ -267,9 +267,7 @@ impl Source for Etcd {
     async fn revision(&self) -> Result<Revision, MoveError> {
         match self.revision_at(&self.connections.shared().await?).await {
             // The connection or its token may have ended while it was not used.
-            Err(MoveError::NotSent(_) | MoveError::LoginRefused(_)) => {
-                self.revision_at(&self.connections.shared().await?).await
-            }
+            Err(error) if error.is_unsent() => self.revision_at(&self.connections.shared().await?).await,
             result => result,
         }
     }
