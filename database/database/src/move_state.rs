@@ -17,6 +17,8 @@ pub(crate) const META_MOVE: &[u8] = b"move";
 pub(crate) const META_PROOFS: &[u8] = b"move proofs";
 /// The topic of the note that says that the source has another history than the copy.
 pub(crate) const HISTORY_TOPIC: &str = "history";
+/// The topic of the note on a second cluster that may take changes.
+pub(crate) const RIVAL_TOPIC: &str = "rival";
 
 /// The time to live of a lease that only a key has named so far.
 pub(crate) const UNKNOWN_TTL: i64 = 0;
@@ -235,6 +237,8 @@ pub(crate) enum Step {
     Fence(bool),
     /// A standby that already leads raises its fence in place of one by hand.
     TakeFence,
+    /// While this cluster leads, it keeps the history from the revision that the source has.
+    HoldWayBack(Revision),
     /// A standby or a fenced primary begins to lead without the other cluster. It skips and
     /// compacts this many revisions, so that clients do not keep what the other one has told them.
     Force {
@@ -337,6 +341,7 @@ variants!(Step {
     25 => Revert { page, revision, skipped },
     26 => FallBehind(reason),
     27 => TakeFence,
+    28 => HoldWayBack(revision),
 });
 
 impl MoveState {
@@ -385,6 +390,11 @@ impl MoveState {
     /// Why the source is known to have another history than the copy, which may then be the last one.
     pub fn parting(&self) -> Option<&str> {
         self.notes.get(HISTORY_TOPIC).map(String::as_str)
+    }
+
+    /// The words for a second cluster that may take changes after a forced switch.
+    pub fn rival(&self) -> Option<&str> {
+        self.notes.get(RIVAL_TOPIC).map(String::as_str)
     }
 
     /// Whether the store has all keys of its revision. During the base of a copy it lacks some.
@@ -465,6 +475,7 @@ impl MoveState {
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) => false,
             // It concerns no move of this cluster, and so has no epoch.
             Step::Lapse { .. } => return true,
+            Step::HoldWayBack(_) => phase.at_rest() == Leading,
             Step::Witnessed(_) => self.is_standby && phase.is_under_way(),
             Step::Saved(_) => self.is_standby && phase == Stale && self.is_whole(),
             Step::Revert { page, revision, .. } => {
@@ -539,6 +550,7 @@ impl MoveChange {
             | Step::Saved(_)
             | Step::Revert { .. }
             | Step::TakeFence
+            | Step::HoldWayBack(_)
             | Step::FallBehind(_) => Level::WITNESSES,
             _ if self.standby.is_some() => Level::FENCES,
             _ => Level::MOVE,
@@ -572,6 +584,7 @@ impl fmt::Debug for MoveChange {
             Step::TakeFence => f.write_str("replace a fence by hand"),
             Step::Force { .. } | Step::ForceStale { .. } => f.write_str("lead by force"),
             Step::Witness { revision, .. } => write!(f, "leave a witness of revision {revision}"),
+            Step::HoldWayBack(revision) => write!(f, "keep the history from revision {revision} on"),
             Step::AskWitness => f.write_str("ask for the witness"),
             Step::AskHistory(from) => write!(f, "ask for the history from revision {from}"),
             Step::Lapse { revision, .. } => write!(f, "release the history from revision {revision}"),

@@ -18,6 +18,7 @@ use synod_storage::mvcc::{
 
 use super::feed::bytes_of;
 use super::host::{Host, MoveError, Source as _, propose, race, recent_progress};
+use super::kept_history;
 use super::leader::Leader;
 use super::operations::{by_revision, is_large, mirror_step, operation_of, requests_for};
 use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
@@ -30,6 +31,8 @@ const WINDOW_MAX: usize = 128;
 const PRIMARY_WINDOW: usize = 2_048;
 /// A revision with more bytes may be close to etcd's limit, which is 1.5 MiB by default.
 const LARGE_BYTES_MIN: usize = 1 << 20;
+/// Kept history is read by size. This is the size that a change is taken to have.
+const KEPT_CHANGE_BYTES: usize = 2 << 10;
 /// The words with which etcd and its gRPC refuse such a request.
 const TOO_LARGE: [&str; 2] = ["request is too large", "message larger than max"];
 
@@ -59,6 +62,27 @@ impl<H: Host> Leader<'_, H> {
 
     pub async fn renew_all(&self) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
         self.renew(Vec::from_iter(self.source().leases().await?)).await
+    }
+
+    /// As [`history`], but also what is compacted and held for the way back.
+    fn changes_for_source(
+        &self,
+        view: &View<H::Reader>,
+        from: Revision,
+        events_max: usize,
+    ) -> Result<Vec<KeyChange>, MoveError> {
+        if from >= view.compacted() || self.way_back_held_from(view)?.is_none_or(|held| from < held) {
+            return history(view, from, events_max);
+        }
+        let bytes_max = (events_max * KEPT_CHANGE_BYTES).min(kept_history::PAGE_BYTES);
+        let mut changes = match kept_history::page(view, from, bytes_max) {
+            Err(StoreError::Compacted { .. }) => return Err(compacted(from)),
+            page => page?,
+        };
+        if let Some(last) = changes.get(events_max - 1).map(|it| it.kv.mod_revision) {
+            changes.retain(|it| it.kv.mod_revision <= last);
+        }
+        Ok(changes)
     }
 
     /// If the source ended a lease by itself, it would use the revision of another change.
@@ -125,7 +149,9 @@ impl<'l, H: Host> Feedback<'l, H> {
                 leader.name()
             )));
         }
-        let last = history(&*host.view()?, revision, 1)?.pop().filter(|it| it.kv.mod_revision == revision);
+        let last = leader.changes_for_source(&*host.view()?, revision, 1)?.pop();
+        let last = last.filter(|it| it.kv.mod_revision == revision);
+        leader.hold_way_back(revision).await?;
         let (leases_set_at, window) = (host.now(), if state.is_standby { PRIMARY_WINDOW } else { 1 });
         let renewal_time = Duration::ZERO;
         Ok(Feedback {
@@ -149,7 +175,15 @@ impl<'l, H: Host> Feedback<'l, H> {
                 work.as_mut().await;
                 pending().await
             };
-            race(self.round(host.now().since(self.leases_set_at) >= host.config().unit), beside).await?;
+            let is_upkeep_due = host.now().since(self.leases_set_at) >= host.config().unit;
+            let round = async {
+                self.round(is_upkeep_due).await?;
+                if is_upkeep_due {
+                    self.leader.hold_way_back(self.revision).await?;
+                }
+                Ok::<(), MoveError>(())
+            };
+            race(round, beside).await?;
             self.leader.note("way back", String::new()).await;
             let fed = self.revision;
             let news = async { drop(host.until(|it| it.revision > fed).await) };
@@ -165,7 +199,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         let host = self.leader.host;
         let mut view = host.view()?;
         while self.revision < view.revision() {
-            let changes = history(&view, self.revision + 1, self.window)?;
+            let changes = self.leader.changes_for_source(&view, self.revision + 1, self.window)?;
             if changes.is_empty() {
                 // The store is still writing the events of a large deletion.
                 host.sleep(host.config().pause()).await;
@@ -358,6 +392,13 @@ fn is_large_deletion(revision: &[KeyChange]) -> bool {
     is_large(revision) && revision.iter().all(|change| change.deleted)
 }
 
+fn compacted(revision: Revision) -> MoveError {
+    MoveError::Diverged(format!(
+        "this cluster has compacted revision {revision}, which the other one still needs. Finish the move, or \
+         restore the other one from a snapshot of this one"
+    ))
+}
+
 /// The changes of whole revisions, about `events_max` of them.
 pub(super) fn history<S: Reader>(
     view: &View<S>,
@@ -365,9 +406,7 @@ pub(super) fn history<S: Reader>(
     events_max: usize,
 ) -> Result<Vec<KeyChange>, MoveError> {
     if from < view.compacted() {
-        return Err(MoveError::Diverged(format!(
-            "this cluster has compacted revision {from}, which the other one still needs"
-        )));
+        return Err(compacted(from));
     }
     let page = view.history(
         &KeyRange::all(),

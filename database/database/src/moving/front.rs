@@ -14,6 +14,7 @@ use super::host::{
 };
 use super::leader::Leader;
 use super::primary::FENCED;
+use super::witness;
 use crate::move_state::{MoveState, Phase, Step};
 
 /// The units of time after which a request fails, as in etcd with its default settings.
@@ -113,11 +114,24 @@ async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
         }
         let revision = revision.min(host.progress().revision);
         let is_fed = state.phase == Phase::Leading && state.equal.is_some();
-        while is_fed && host.source().revision().await.unwrap_or_default() < revision {
-            host.sleep(host.config().pause()).await;
+        if !is_fed {
+            return;
+        }
+        loop {
+            match host.source().revision().await {
+                Ok(found) if found >= revision => return,
+                // A source that is down would delay every compaction.
+                Err(_) if is_way_back_held(host, state) => return,
+                _ => host.sleep(host.config().pause()).await,
+            }
         }
     };
     race(fed, host.sleep(host.config().quiet_time() + host.config().unit / 2)).await;
+}
+
+fn is_way_back_held(host: &impl Host, state: &MoveState) -> bool {
+    let own = host.view().and_then(|view| witness::find(&*view, state.id));
+    own.is_ok_and(|own| own.is_some_and(|it| it.holds_history))
 }
 
 /// [`MoveError::Outdated`] means that the change has not taken effect.

@@ -49,6 +49,7 @@ impl<H: Host> Leader<'_, H> {
         let mut failed_at = None;
         loop {
             self.abandon().await?;
+            self.hold_history_since_switch().await?;
             let finishes =
                 self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished));
             let returns = async { Err(race(self.go_back(), self.refuse_while_losing_ground()).await) };

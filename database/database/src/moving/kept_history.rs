@@ -1,27 +1,30 @@
-//! The compacted history that a primary keeps for its standbys.
+//! The compacted history that a cluster keeps for its standbys, or for the way back.
 //!
 //! Clients see a compaction at once, and so does the watch of the feed. But the members do not
 //! remove the history after a standby's [witness](super::witness). A standby that was cut off
 //! fetches it page by page, and needs no new copy. That history counts towards the quota, so the
 //! primary's leader ends a hold that has become too large or too old.
+//!
+//! After a switch the same hold keeps what the source lacks. So the way back outlasts a source that
+//! is down or slow while clients compact.
 
 use std::time::Duration;
 
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{CopyCursor, CopyPage, KeyChange, Revision, StoreError, View};
 
-use super::host::{Host, MoveError, changes_of};
+use super::host::{Host, MoveError, changes_of, propose};
 use super::leader::Leader;
 use super::witness;
 use crate::change::Change;
 use crate::move_state::{HISTORY_TOPIC, MoveState, Step};
 
 /// The size of a page, apart from the rest of its last revision.
-const PAGE_BYTES: usize = 1 << 20;
+pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// A standby that is silent for longer may be gone for good, and can still copy anew.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(3_600);
 
-/// Compacted history that waits for a standby.
+/// Compacted history that waits for a standby, or for the source of this cluster's own move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Hold {
     /// The id of the standby's move.
@@ -65,7 +68,17 @@ impl Hold {
         if state.is_fenced() {
             return Some("this cluster is fenced");
         }
-        room.shortage().or((age > HOLD_TIME_MAX).then_some("the standby has not followed for an hour"))
+        room.shortage().or((age > HOLD_TIME_MAX).then_some("the other cluster has not followed for an hour"))
+    }
+
+    /// Whether a view lacks that history all the same, as after a member has run short of room.
+    pub fn is_gone_in<S: Reader>(self, view: &View<S>) -> bool {
+        view.oldest_revision(&Span::ALL).is_ok_and(|oldest| oldest > self.revision)
+    }
+
+    /// Whom it is for, in words.
+    pub fn purpose(self, state: &MoveState) -> &'static str {
+        if state.phase.is_under_way() && self.standby == state.id { "the way back" } else { "a standby" }
     }
 
     /// The entry that ends it.
@@ -76,14 +89,18 @@ impl Hold {
 
 /// Whole revisions from `from` on, also compacted ones. There are none while the store is still
 /// writing the events of a large deletion. They end before revisions that a forced return has
-/// skipped, and those count as compacted.
-pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyChange>, StoreError> {
+/// skipped, and those count as compacted. All but the last have about `bytes_max` together.
+pub(super) fn page<S: Reader>(
+    view: &View<S>,
+    from: Revision,
+    bytes_max: usize,
+) -> Result<Vec<KeyChange>, StoreError> {
     let mut cursor = CopyCursor::after(from.saturating_sub(1));
     let mut until = view.revision();
     let mut changes = Vec::new();
     let mut bytes = 0;
     loop {
-        let encoded = view.copy_page(&Span::ALL, &cursor, until, PAGE_BYTES)?;
+        let encoded = view.copy_page(&Span::ALL, &cursor, until, bytes_max)?;
         let page = CopyPage::of(&encoded)?;
         changes.extend(page.changes());
         if page.next == cursor {
@@ -91,7 +108,7 @@ pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyC
         }
         cursor = page.next;
         bytes += encoded.len();
-        if bytes >= PAGE_BYTES {
+        if bytes >= bytes_max {
             until = cursor.complete_up_to().unwrap_or(cursor.oldest_needed()).min(until);
         }
     }
@@ -106,6 +123,34 @@ pub(super) fn page<S: Reader>(view: &View<S>, from: Revision) -> Result<Vec<KeyC
 }
 
 impl<H: Host> Leader<'_, H> {
+    /// The revision from which on a view keeps its history for the way back.
+    pub fn way_back_held_from(&self, view: &View<H::Reader>) -> Result<Option<Revision>, MoveError> {
+        let own = witness::find(view, self.progress()?.state.id)?;
+        Ok(own.filter(|it| it.holds_history).map(|it| it.revision))
+    }
+
+    /// Holds the history since the switch before the source is asked, because that may be down.
+    /// A forced switch has left no way back.
+    pub async fn hold_history_since_switch(&self) -> Result<(), MoveError> {
+        let state = self.progress()?.state;
+        if state.forced_at.is_none() && witness::find(&*self.host.view()?, state.id)?.is_none() {
+            self.hold_way_back(state.handed_over_at).await?;
+        }
+        Ok(())
+    }
+
+    /// Moves the hold to the revision that the source has. That costs an entry, so it is done only
+    /// when a compaction waits for it.
+    pub async fn hold_way_back(&self, fed: Revision) -> Result<(), MoveError> {
+        let held = self.way_back_held_from(&*self.host.view()?)?;
+        let compacted = self.progress()?.compacted;
+        if held.is_none_or(|held| held < compacted.min(fed)) {
+            // The log refuses it while a member runs 0.1.4. The next round tries again.
+            let _ = propose(self.host, self.stage, &[Step::HoldWayBack(fed)]).await;
+        }
+        Ok(())
+    }
+
     /// Fetches what the primary has compacted beyond the copy. Returns false if it has not kept
     /// that.
     pub async fn follow_kept_history(&self) -> Result<bool, MoveError> {

@@ -50,6 +50,7 @@ pub mod orders;
 mod pace;
 mod parting;
 mod primary;
+mod rival;
 mod saved_copy;
 mod standby;
 #[cfg(test)]
@@ -70,7 +71,7 @@ use self::leader::Leader;
 pub use self::primary::{FENCED, history_hash};
 pub use self::saved_copy::tend_saved_copy;
 pub use self::upkeep::{FENCE_BY_HAND, is_fence};
-use crate::move_state::Phase;
+use crate::move_state::{Phase, RIVAL_TOPIC};
 
 /// Does the leader's work until a move from etcd is finished; that of a standby never ends. Drop it
 /// when the member no longer leads.
@@ -104,7 +105,8 @@ pub async fn lead(host: &impl Host) {
                             leader.repeat("leases", unit / 10, || leader.renew_leases_for_ever()).await;
                         }
                     };
-                    join(feed, join3(status, leases, compare)).await;
+                    let rival = leader.repeat(RIVAL_TOPIC, unit, || leader.look_for_rival());
+                    join5(feed, status, leases, compare, rival).await;
                 }
                 _ => Box::pin(copy::run(host)).await,
             }

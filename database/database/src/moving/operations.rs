@@ -73,7 +73,12 @@ fn add_deletions<S: Reader>(
     let range = KeyRange { key: run[0].kv.key.clone(), end: successor(&run[run.len() - 1].kv.key) };
     let (span, revision) = (range.span(), run[0].kv.mod_revision - 1);
     let count = RangeRequest { range, revision, count_only: true, ..RangeRequest::default() };
-    if before.range(&count).is_ok_and(|found| found.count == run.len() as i64)
+    let found = if revision < before.compacted() {
+        before.count_retained(&span, revision)
+    } else {
+        before.range(&count).map(|found| found.count.unsigned_abs())
+    };
+    if found == Ok(run.len() as u64)
         && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key))
     {
         return out.push(delete(count.range));

@@ -28,8 +28,10 @@ pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign 
 /// What a primary with a fence by hand answers to every standby, until one says that it leads.
 pub(super) const FENCED_BY_HAND: &str =
     "the primary was fenced by hand. If no other cluster leads, `synod move back --force` there lifts that";
-/// The epoch in which a standby calls after its move is finished.
-const FINISHED_EPOCH: u32 = u32::MAX;
+/// What a primary answers to a standby while it has the fence of another one.
+pub(super) const TAKEN_OVER: &str = "another standby has taken over from the primary; follow that one";
+/// The epoch in which a standby only shows that it leads.
+const SIGN_OF_LIFE_EPOCH: u32 = u32::MAX;
 /// No question about the witness has more bytes.
 const QUESTION_BYTES_MAX: usize = 32;
 
@@ -39,9 +41,14 @@ impl Exchange {
         Exchange { id, ..Exchange::default() }
     }
 
-    /// The same from a standby whose move is finished.
-    pub(super) fn of_finished(id: u32) -> Exchange {
-        Exchange { epoch: FINISHED_EPOCH, ..Exchange::of(id) }
+    /// The same from a standby that leads, also after the end of its move.
+    pub(super) fn sign_of_life(id: u32) -> Exchange {
+        Exchange { epoch: SIGN_OF_LIFE_EPOCH, ..Exchange::of(id) }
+    }
+
+    /// Whether it only shows that a standby leads. That does no harm at any cluster.
+    pub fn is_sign_of_life(&self) -> bool {
+        self.epoch == SIGN_OF_LIFE_EPOCH && !self.has_steps()
     }
 
     /// Whether it may change the primary.
@@ -79,14 +86,15 @@ impl Exchange {
         }
         if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
             // A standby that only follows is no reason to keep a fence by hand.
-            let leads = self.epoch == FINISHED_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
+            let leads =
+                self.epoch == SIGN_OF_LIFE_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
             if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
                 // The next call repeats it.
                 propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
             }
             return obstacle(FENCED_BY_HAND);
         } else if !state.is_fenced_by_hand() && state.fenced_by().is_some_and(|other| other != self.id) {
-            return obstacle("another standby has taken over from the primary; follow that one");
+            return obstacle(TAKEN_OVER);
         }
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
@@ -126,7 +134,7 @@ impl Exchange {
             asked.witness = witness::find(view, self.id)?.map(|witness| witness.revision);
             if let Step::AskHistory(from) = question {
                 // After damage the standby copies anew, if the primary can send a whole snapshot.
-                asked.history = kept_history::page(view, from).ok();
+                asked.history = kept_history::page(view, from, kept_history::PAGE_BYTES).ok();
             }
         }
         Ok(Primary {

@@ -146,7 +146,7 @@ impl<H: Host> Leader<'_, H> {
         let state = self.host.progress().state;
         while self.is_standby() {
             // The primary may have been stopped long ago.
-            let _ = self.source().exchange(Exchange::of_finished(state.id)).await;
+            let _ = self.source().exchange(Exchange::sign_of_life(state.id)).await;
             self.host.sleep(self.host.config().unit).await;
         }
     }

@@ -141,7 +141,8 @@ impl<S: Source> Host for Member<S> {
     }
     fn progress(&self) -> Progress {
         let replica = self.replica.borrow();
-        Progress { state: Arc::clone(replica.move_state()), revision: replica.revision(), compacted: 0 }
+        let compacted = replica.view().compacted();
+        Progress { state: Arc::clone(replica.move_state()), revision: replica.revision(), compacted }
     }
     async fn until(&self, condition: impl Fn(&Progress) -> bool) -> Progress {
         poll_fn(|_| Some(self.progress()).filter(&condition).map_or(Poll::Pending, Poll::Ready)).await

@@ -6,7 +6,8 @@
 //! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
 //! has an old one. From such a primary the standby takes nothing.
 //!
-//! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`).
+//! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
+//! cluster that leads in its source's place holds the way back with a witness of its own move.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
@@ -48,7 +49,7 @@ pub(super) fn all<S: Reader>(view: &View<S>) -> Result<Vec<Witness>, StoreError>
 }
 
 /// The witness of a standby.
-pub(super) fn find<S: Reader>(view: &View<S>, standby: u32) -> Result<Option<Witness>, StoreError> {
+pub(crate) fn find<S: Reader>(view: &View<S>, standby: u32) -> Result<Option<Witness>, StoreError> {
     Ok(all(view)?.into_iter().find(|witness| witness.standby == standby))
 }
 
@@ -73,6 +74,16 @@ pub(crate) fn lapse<K: Kv>(store: &mut Store<K>, standby: u32, revision: Revisio
     let mut witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
     if let Some(witness) = witnesses.iter_mut().find(|it| it.standby == standby && it.revision == revision) {
         witness.holds_history = false;
+        store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
+    }
+    hold_history(store)
+}
+
+/// Removes the witness of a move, if there is one.
+pub(crate) fn remove<K: Kv>(store: &mut Store<K>, standby: u32) -> Result<(), StoreError> {
+    let mut witnesses = witnesses_in(store.meta(META_WITNESSES)?)?;
+    if let Some(place) = witnesses.iter().position(|it| it.standby == standby) {
+        witnesses.remove(place);
         store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
     }
     hold_history(store)

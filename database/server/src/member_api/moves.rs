@@ -25,6 +25,6 @@ pub trait MoveApi: Send + Sync {
     /// Why this member refuses changes in the present phase, if it does.
     fn refusal(&self) -> Option<&'static str>;
 
-    /// What keeps this cluster from following another one, if it should.
+    /// What keeps this cluster from following another one, or from being the only one to lead.
     fn problem(&self) -> Option<String>;
 }

@@ -13,7 +13,7 @@ use super::{
     Revision, Store, StoreError, View,
     encoding::{Decoder, put_signed, put_span},
     record::damaged,
-    versions::{as_damage, is_missing},
+    versions::{as_damage, count_by_walk, is_missing},
 };
 use crate::kv::{Kv, Reader, Space, Span};
 
@@ -72,6 +72,18 @@ impl<S: Reader> View<S> {
     /// When the store cannot be read.
     pub fn oldest_revision(&self, span: &Span) -> Result<Revision, StoreError> {
         self.oldest_revision_of(std::slice::from_ref(span))
+    }
+
+    /// The number of keys that `span` had at a revision, which may be compacted but retained. It
+    /// visits each of them.
+    ///
+    /// # Errors
+    /// [`StoreError::Compacted`] if that history is gone, and others if it cannot be read.
+    #[doc(hidden)]
+    pub fn count_retained(&self, span: &Span, revision: Revision) -> Result<u64, StoreError> {
+        self.read_retained(std::slice::from_ref(span), revision, |_| {
+            count_by_walk(&self.live(), span, revision)
+        })
     }
 
     fn oldest_revision_of(&self, spans: &[Span]) -> Result<Revision, StoreError> {

@@ -46,6 +46,25 @@ pub fn wait_until_in_step(machine: &Machine) {
     });
 }
 
+// Guarantee (cluster): After a forced switch, the status names a restored primary that the standby
+// cannot fence. A fence by hand there stays while the standby leads.
+#[test]
+fn a_restored_primary_beside_its_forced_standby_is_a_complaint() {
+    let machine = Machine::new();
+    let primary = machine.serve("", "");
+    let _standby = start_standby(&machine);
+    machine.ok("synod put k 1 && synod snapshot save old.db");
+    wait_until_in_step(&machine);
+    drop(primary);
+    machine.ok(&format!("{THERE} move switch --force"));
+    let _primary = restore_primary(&machine, "old.db", "--initial-cluster-token other --keep-revision");
+    assert_ne!(wait_for_output(&machine, &format!("{THERE} status"), "may take changes too"), 0);
+    machine.ok("synod move fence --yes");
+    wait_for_output(&machine, &format!("{THERE} status"), "Healthy");
+    assert_ne!(machine.run("synod move back --force --command-timeout 60s").0, 0);
+    assert!(!takes_changes(&machine, "CLIENT"));
+}
+
 // Guarantee (cluster): Of a primary and its standby, only one takes changes. A switch and a return
 // keep all keys, revisions and leases.
 #[test]

@@ -178,10 +178,9 @@ pub async fn etcd_behind(setting: &Setting) -> anyhow::Result<()> {
     // The feed may still hold the old history, until it notices that etcd is gone.
     status_says(&pair, "way back").await?;
     start(&mut pair.etcd).await?;
-    status_says(&pair, "compacted").await?;
-    refused(pair.order("back").await, "compacted")?;
-    pair.order("finish").await?;
-    clients.judge(&pair.synod.endpoints()).await.map(drop)
+    pair.in_step("leading").await?;
+    pair.order("back").await?;
+    clients.judge(&pair.all()).await.map(drop)
 }
 
 /// One etcd, and clients at the members of Synod that follow it.

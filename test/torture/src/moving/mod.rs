@@ -79,7 +79,7 @@ enum Trial {
     EtcdLost,
     /// A client writes to etcd while Synod leads
     StrayWrite,
-    /// etcd falls behind a compaction while Synod leads
+    /// etcd is down during a compaction while Synod leads, and catches up
     EtcdBehind,
     /// Either leader is killed at each step, with certificates and users
     Kills,

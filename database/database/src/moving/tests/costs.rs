@@ -226,6 +226,49 @@ fn a_value_at_the_limit_goes_back_without_its_comparisons() {
     assert_eq!(member.source.store.borrow().revision(), 2);
 }
 
+// Guarantee (cluster): The way back outlasts a compaction while etcd is away, until its hold
+// lapses.
+#[test]
+fn the_way_back_keeps_the_history_that_the_source_lacks() {
+    for lapses in [false, true] {
+        let member = Member::following_source(Costly::new(Link::Fast));
+        member.order(Phase::Leading);
+        member.enter(Phase::Switching);
+        member.enter(Phase::Leading);
+        let leader = member.leader();
+        // The source is not asked before the first pause has passed.
+        assert_eq!(leader.feed_back_until_order().now_or_never(), None);
+        for number in 0..200 {
+            member.apply(Change::Store(put(format!("k{}", number % 150), 0)));
+        }
+        // The names of these keys do not fit into one request.
+        member.apply(Change::Store(Operation::Delete(DeleteRequest {
+            range: KeyRange::all(),
+            prev_kv: false,
+        })));
+        member.apply(Change::Store(put("last".to_owned(), 0)));
+        member.apply(Change::Store(Operation::Compact { revision: member.progress().revision }));
+        let holds = || Hold::all(&*member.view().unwrap()).unwrap();
+        if lapses {
+            member.apply(holds()[0].lapse());
+        }
+        while member.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
+
+        let released = async { drop(member.until(|_| holds().is_empty()).await) };
+        let fed = async { Feedback::begin(&leader).await?.during(released).await };
+        let result = member.run(pin!(fed));
+        if lapses {
+            assert!(matches!(result, Some(Err(MoveError::Diverged(_)))), "{result:?}");
+            continue;
+        }
+        assert_eq!(result, Some(Ok(())));
+        assert_eq!(member.source.store.borrow().view().hash_kv(0), member.view().unwrap().hash_kv(0));
+        member.order(Phase::Finished);
+        member.enter(Phase::Finished);
+        assert_eq!(witness::all(&*member.view().unwrap()), Ok(Vec::new()));
+    }
+}
+
 // Guarantee (cluster): The clients of a move do not wait for a feed that has stalled.
 #[test]
 fn a_copy_that_falls_behind_passes_requests_on() {

@@ -107,7 +107,7 @@ fn a_fence_by_hand_stops_changes_until_a_forced_return() {
 fn a_fence_by_hand_stays_while_a_standby_leads() {
     let back = Order { to: Phase::Following, is_forced: true, ignores_clients: false };
     let raise = Exchange { epoch: 3, steps: vec![Step::Fence(true).to_bytes()], ..Exchange::of(STANDBY) };
-    let calls = [(Exchange::of(STANDBY), true), (Exchange::of_finished(STANDBY), false), (raise, false)];
+    let calls = [(Exchange::of(STANDBY), true), (Exchange::sign_of_life(STANDBY), false), (raise, false)];
     for (call, is_lifted) in calls {
         let primary = Member::with_revisions(2);
         primary.run(pin!(orders::fence(&primary)));
@@ -120,7 +120,8 @@ fn a_fence_by_hand_stays_while_a_standby_leads() {
     }
 }
 
-// Guarantee (cluster): After a fence by hand, only one standby takes over, and a forced return overrules it.
+// Guarantee (cluster): After a fence by hand, only one standby takes over, and a forced return
+// overrules it.
 #[test]
 fn a_standby_that_leads_takes_the_place_of_a_fence_by_hand() {
     let primary = Member::with_revisions(2);

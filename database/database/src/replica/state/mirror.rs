@@ -68,10 +68,11 @@ impl<K: Kv> State<K> {
             &Step::Saved(revision) if revision != self.store.revision() => OUTDATED,
             &Step::Witness { revision, least, holds_history } => {
                 let standby = change.standby.expect("only a standby's witness is accepted");
-                self.compacting |= self.store.is_sweep_held();
-                let witness = Witness { standby, revision, holds_history, is_renewed: least.is_some() };
-                expect_engine(witness::leave(&mut self.store, witness));
-                Reply::Completed
+                self.leave_witness(Witness { standby, revision, holds_history, is_renewed: least.is_some() })
+            }
+            &Step::HoldWayBack(revision) => {
+                let standby = self.moving.id;
+                self.leave_witness(Witness { standby, revision, holds_history: true, is_renewed: true })
             }
             &Step::Lapse { standby, revision } => {
                 self.compacting |= self.store.is_sweep_held();
@@ -92,6 +93,20 @@ impl<K: Kv> State<K> {
             batch.has_emptied_store = true;
         }
         Ok(reply)
+    }
+
+    fn leave_witness(&mut self, witness: Witness) -> Reply {
+        self.compacting |= self.store.is_sweep_held();
+        expect_engine(witness::leave(&mut self.store, witness));
+        Reply::Completed
+    }
+
+    /// Ends the hold for the way back, if this cluster no longer leads a move in the `next` phase.
+    fn release_way_back(&mut self, next: Phase) {
+        if self.moving.phase.at_rest() == Phase::Leading && next.at_rest() != Phase::Leading {
+            self.compacting |= self.store.is_sweep_held();
+            expect_engine(witness::remove(&mut self.store, self.moving.id));
+        }
     }
 
     /// Lets the sweep pass the standbys if the store needs the room. The leader's entry for that is
@@ -182,6 +197,7 @@ impl<K: Kv> State<K> {
             }
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
+            Step::HoldWayBack(_) => {}
             Step::Witnessed(revision) => moving.proofs.witnessed = revision,
             Step::Saved(revision) => moving.proofs.saved = Some(revision),
             Step::FallBehind(reason) => moving.enter(Phase::Copying, revision, &reason),
@@ -237,6 +253,7 @@ impl<K: Kv> State<K> {
                 (moving.forced_at, moving.equal) = (Some(revision), None);
             }
         }
+        self.release_way_back(moving.phase);
         let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
         if moving.handovers != self.moving.handovers || has_new_fence {
             // The source may be restored from a snapshot of this cluster, which has this revision.

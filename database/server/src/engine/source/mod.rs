@@ -436,7 +436,13 @@ impl Source for Etcd {
         } else {
             1
         };
-        Ok(self.exchange_at(&self.connections.shared().await?, patience, request).await?.1)
+        // A primary that was restored has another id, and must learn of its standby all the same.
+        let to = if request.is_sign_of_life() {
+            self.connections.any().await?
+        } else {
+            self.connections.shared().await?
+        };
+        Ok(self.exchange_at(&to, patience, request).await?.1)
     }
 
     async fn other_clients(&self) -> Result<Vec<String>, MoveError> {

@@ -71,11 +71,11 @@ impl Moving {
     }
 
     /// The first thing that keeps this cluster from following its source. A cluster that leads
-    /// serves its clients whatever becomes of the way back.
+    /// serves its clients whatever becomes of the way back, so only a rival counts then.
     pub fn problem(&self) -> Option<String> {
         let state = self.is_active().then(|| Arc::clone(&self.state.borrow()))?;
         if matches!(state.phase.at_rest(), Phase::Leading) {
-            return None;
+            return state.rival().map(str::to_owned);
         }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
         // The notes of a copy tell its progress.

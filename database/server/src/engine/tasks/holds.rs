@@ -1,4 +1,4 @@
-//! Ends the [holds](Hold) of standbys that have become too large or too old, at a primary's leader.
+//! Ends the [holds](Hold) of compacted history that have become too large or too old.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,7 @@ pub struct Holds(BTreeMap<Hold, Seen>);
 struct Seen {
     since: Instant,
     is_logged: bool,
+    is_loss_logged: bool,
 }
 
 impl Holds {
@@ -27,7 +28,11 @@ impl Holds {
         let holds = shared.view().and_then(|view| Hold::all(&*view)).unwrap_or_default();
         self.0.retain(|hold, _| holds.contains(hold));
         for hold in holds {
-            let seen = self.0.entry(hold).or_insert(Seen { since: Instant::now(), is_logged: false });
+            let seen = self.0.entry(hold).or_insert(Seen {
+                since: Instant::now(),
+                is_logged: false,
+                is_loss_logged: false,
+            });
             let room = Room {
                 size_bytes: shared.store.size_bytes(),
                 quota_bytes: handle.config.quota_bytes,
@@ -35,14 +40,24 @@ impl Holds {
             };
             let host = MoveHost(handle);
             let revision = hold.revision;
-            if let Some(reason) = Hold::reason_to_lapse(&host.progress().state, room, seen.since.elapsed()) {
+            let state = host.progress().state;
+            let purpose = hold.purpose(&state);
+            if let Some(reason) = Hold::reason_to_lapse(&state, room, seen.since.elapsed()) {
                 // A refused entry is proposed again at the next review.
                 if let [Reply::Completed] = host.propose(vec![hold.lapse()]).await[..] {
-                    tracing::info!(revision, "compacted history is no longer kept for a standby: {reason}");
+                    tracing::info!(revision, "compacted history is no longer kept for {purpose}: {reason}");
+                }
+            } else if shared.view().is_ok_and(|view| hold.is_gone_in(&*view)) {
+                if !std::mem::replace(&mut seen.is_loss_logged, true) {
+                    let cause = "it has run short of room, or has got its store from another member";
+                    tracing::info!(
+                        revision,
+                        "this member lacks the compacted history for {purpose}: {cause}"
+                    );
                 }
             } else if !seen.is_logged && seen.since.elapsed().as_secs() >= QUIET_SECONDS {
                 seen.is_logged = true;
-                tracing::info!(revision, "compacted history is kept for a standby that lacks it");
+                tracing::info!(revision, "compacted history is kept for {purpose}");
             }
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::move_state::Phase;
-use synod_database::moving::{MoveConfig, MoveFlaw, Progress};
+use synod_database::moving::{Hold, MoveConfig, MoveFlaw, Progress};
 use synod_database::node::{Job, Message, Node, NodeConfig, Reply, Write};
 use synod_database::replica::{Replica, ReplicaConfig};
 use synod_database::{GroupConfig, raft};
@@ -146,7 +146,10 @@ impl MoveSubject {
             let leases = view.leases().expect(IN_MEMORY).len() as u64 * LEASE_BYTES;
             let (own, counted) =
                 (replica.quota_bytes(), view.span_size(&Span::ALL).expect(IN_MEMORY).bytes + leases);
-            require!(own == counted, EQUAL_REPLICAS, "the quota of {node} counts {own} of {counted} bytes");
+            // New data takes the place of compacted history that is held for the way back.
+            let is_held = !Hold::all(&*view).expect(IN_MEMORY).is_empty();
+            let is_right = own == counted || is_held && own < counted;
+            require!(is_right, EQUAL_REPLICAS, "the quota of {node} counts {own} of {counted} bytes");
             self.shared.count("store.sizes counted again");
         }
         Ok(())
