@@ -57,8 +57,9 @@ impl<'a> Writer<'a> {
         let number = lines.last().map_or(1, |last| last.number + 1);
         let fresh = Line { number, id: synod_transport::random(), ..Line::default() };
         let line = origin.known.filter(|_| origin.own.is_some()).unwrap_or(&fresh);
-        let position = line.pieces.iter().map(|it| it.to).max();
-        let base = line.base(keys).filter(|_| position.is_some());
+        let base = line.base(keys);
+        // If the target was emptied while the cluster was idle, the line has only a snapshot.
+        let position = line.pieces.iter().map(|it| it.to).max().or(base.map(|it| it.to));
         let (clock, now) = read_clock(job).await?;
         let record = Record {
             line: line.id,
@@ -117,7 +118,7 @@ impl<'a> Writer<'a> {
             clock: RefCell::new(clock),
             record: RefCell::new(record),
             unbroken_since: Cell::new(base.map(|it| it.to).or(position)),
-            base: Cell::new(base.map(|file| Base::found(file, now, arguments.snapshot_every))),
+            base: Cell::new(base.map(|file| Base::found(line, file, now, arguments.snapshot_every))),
             later_bytes: Cell::new(later.map(|it| it.bytes).sum()),
             failed_snapshots: Cell::new(0),
             failed_checks: Cell::new(0),
@@ -130,13 +131,21 @@ impl<'a> Writer<'a> {
 }
 
 impl Base {
-    fn found(file: &File, now: u64, snapshot_every: Duration) -> Base {
+    fn found(line: &Line, file: &File, now: u64, snapshot_every: Duration) -> Base {
         let age = Duration::from_millis(now.saturating_sub(file.millis));
         // A snapshot from the future may be of any age.
         let is_misdated = file.millis > now.saturating_add(SKEW_MILLIS_MAX);
         let left = if is_misdated { Duration::ZERO } else { snapshot_every.saturating_sub(age) };
         let listed_by = Instant::now();
-        Base { at: file.to, millis: file.millis, bytes: file.bytes, due_at: listed_by + left, listed_by }
+        let lacks_keys = line.lacks_of(file).is_some();
+        Base {
+            at: file.to,
+            millis: file.millis,
+            bytes: file.bytes,
+            lacks_keys,
+            due_at: listed_by + left,
+            listed_by,
+        }
     }
 }
 
@@ -237,7 +246,9 @@ mod tests {
         let seconds_left = |millis| {
             let at = Position::default();
             let file = File { path: String::new(), bytes: 0, from: at, to: at, millis };
-            (Base::found(&file, 1_000_000, Duration::from_secs(3_600)).due_at - Instant::now()).as_secs()
+            (Base::found(&Line::default(), &file, 1_000_000, Duration::from_secs(3_600)).due_at
+                - Instant::now())
+            .as_secs()
         };
         assert_eq!(seconds_left(400_000), 3_000);
         assert_eq!(seconds_left(9_000_000), 0);

@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use synod_cli_support::{Exit, Failure};
 use synod_client::Client;
 use synod_client::errors::{COMPACTED, FUTURE_REVISION};
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 use synod_database::codec::Codec;
 use synod_storage::mvcc::LeaseId;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{End, Job, RETRY_AFTER, Trouble, Writer, timed};
 use crate::catalogue::Position;
@@ -28,12 +29,18 @@ const MERGED_PIECES: usize = 256;
 const MERGED_BYTES: usize = 16 << 20;
 /// Fewer pieces are large enough as they are.
 const MERGED_PIECES_MIN: usize = 16;
+/// The time for an endpoint to say whether it has the line's history, and how long one that does
+/// not answer keeps a new line from beginning.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub struct Follower<'w> {
     writer: &'w Writer<'w>,
     client: Client,
     /// The member that has served the last step. Each new one costs a login.
     member: Option<Member>,
+    /// Since when the endpoints that answer have had another history.
+    doubted_at: Option<Instant>,
     /// The end of the pieces; `None` at the beginning and after a gap.
     position: Option<Position>,
     wanted: Wanted,
@@ -79,6 +86,7 @@ impl<'w> Follower<'w> {
             writer,
             client: writer.job.client.clone(),
             member: None,
+            doubted_at: None,
             position,
             wanted: Wanted { marked: position.map_or(i64::MAX, |it| it.revision - 1), ..Wanted::default() },
             leases: None,
@@ -124,9 +132,36 @@ impl<'w> Follower<'w> {
             Some(member) => member,
             None => Member::connect(&self.client, 0).await?,
         };
-        let is_current = self.step(&member).await?;
+        let is_current = match self.step(&member).await {
+            Err(Halt::End(End::Forked)) => return Err(self.confirm_fork(&member).await),
+            stepped => stepped?,
+        };
         self.member = Some(member);
+        self.doubted_at = None;
         Ok(is_current)
+    }
+
+    /// A `stranger` has another history. The line ends only if its own cluster is gone: a copy
+    /// that was restored at one of the endpoints must not take the backup away from it.
+    async fn confirm_fork(&mut self, stranger: &Member) -> Halt {
+        let writer = self.writer;
+        let others = writer.job.client.each().filter(|(endpoint, _)| *endpoint != stranger.endpoint);
+        let ask = async |(_, other): (String, Client)| timeout(ANSWER_MAX, writer.has_record(&other)).await;
+        let answers = join_all(others.map(ask)).await;
+        let doubt = if answers.iter().any(|answer| matches!(answer, Ok(Ok(true)))) {
+            self.doubted_at = None;
+            "another endpoint still has it"
+        } else if answers.iter().any(|answer| !matches!(answer, Ok(Ok(_))))
+            && self.doubted_at.get_or_insert_with(Instant::now).elapsed() < SILENCE_MAX
+        {
+            "another endpoint does not answer, so a new line begins only after a minute"
+        } else {
+            return Halt::End(End::Forked);
+        };
+        let endpoint = &stranger.endpoint;
+        Halt::Retry(Failure::refused(format!(
+            "the cluster at {endpoint} lacks the backup's history, but {doubt}"
+        )))
     }
 
     /// Returns whether the backup has reached the revision that the cluster had.

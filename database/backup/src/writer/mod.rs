@@ -112,6 +112,8 @@ struct Base {
     millis: u64,
     /// Its size in the target.
     bytes: u64,
+    /// Whether a damaged member has left keys out.
+    lacks_keys: bool,
     /// When the next one is taken, whatever the clocks say by then.
     due_at: Instant,
     /// From when a listing must have it. Those of some stores lag.
@@ -205,9 +207,17 @@ impl Writer<'_> {
     /// Chooses a member that has the history of this line. It is a random one, so that another is
     /// tried after a failure.
     async fn any_member(&self) -> Result<Member, Failure> {
-        let first = synod_transport::random() as usize % self.job.client.endpoints();
-        let member = Member::connect(self.job.client, first).await?;
-        self.check_record(&member).await.map(|()| member)
+        let count = self.job.client.endpoints();
+        let first = synod_transport::random() as usize % count;
+        let mut tried = 0;
+        loop {
+            let member = Member::connect(self.job.client, (first + tried) % count).await?;
+            tried += 1;
+            match self.check_record(&member).await {
+                Err(_) if tried < count => {}
+                checked => return checked.map(|()| member),
+            }
+        }
     }
 
     /// Waits until the cluster's record has a revision that `member` has sent. No file may have a
@@ -219,12 +229,15 @@ impl Writer<'_> {
         self.check_record(member).await
     }
 
+    async fn has_record(&self, endpoint: &Client) -> Result<bool, Failure> {
+        let own = self.record.borrow().clone();
+        let records = cluster::records(endpoint, None).await?;
+        Ok(records.iter().any(|(it, _)| it.writer == own.writer && it.fetched >= own.fetched))
+    }
+
     /// Fails unless a member has this writer's record. Without it, its history may be another one.
     async fn check_record(&self, member: &Member) -> Result<(), Failure> {
-        let own = self.record.borrow().clone();
-        let is_kept = |(it, _): &(Record, _)| it.writer == own.writer && it.fetched >= own.fetched;
-        let records = cluster::records(&member.client, None).await?;
-        if !records.iter().any(is_kept) {
+        if !self.has_record(&member.client).await? {
             return Err(Failure::refused(format!(
                 "the cluster at {} lacks the backup's record",
                 member.endpoint

@@ -38,7 +38,8 @@ impl Writer<'_> {
     pub(super) async fn report_state(&self) -> bool {
         self.reports.update(|count| count + 1);
         let state = WriterState { serial: self.reports.get(), ..self.state() };
-        cluster::records(self.job.client, Some(RecordChange::of_state(&state))).await.is_ok()
+        let Ok(member) = self.any_member().await else { return false };
+        cluster::records(&member.client, Some(RecordChange::of_state(&state))).await.is_ok()
     }
 
     /// The present state, without a serial number.

@@ -43,6 +43,7 @@ impl Writer<'_> {
     async fn save_snapshots_and_hashes(&self) -> End {
         let mut trouble = Trouble::default();
         let mut hashed_at: Option<Instant> = None;
+        let mut replaced_at: Option<Instant> = None;
         loop {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
@@ -58,6 +59,12 @@ impl Writer<'_> {
                 let saved = self.save_hash().await;
                 if saved.is_ok() {
                     hashed_at = Some(Instant::now());
+                    // If the next one is incomplete too, they must not follow each other.
+                    let may_replace =
+                        replaced_at.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every);
+                    if may_replace && self.replace_incomplete_snapshot() {
+                        replaced_at = hashed_at;
+                    }
                 }
                 saved
             } else {
@@ -67,6 +74,14 @@ impl Writer<'_> {
             trouble.report(self.job, result).await;
             sleep(rest.min(Duration::from_secs(600))).await;
         }
+    }
+
+    /// A member that can hash its keys has no damage any more. Its repair has made no revision, so
+    /// only a new snapshot brings the repaired keys into the backup. Returns whether one is due.
+    fn replace_incomplete_snapshot(&self) -> bool {
+        let Some(base) = self.base.get().filter(|base| base.lacks_keys) else { return false };
+        self.base.set(Some(Base { due_at: Instant::now(), ..base }));
+        true
     }
 
     fn is_snapshot_due(&self) -> bool {
@@ -169,7 +184,7 @@ impl Writer<'_> {
             list.extend(sealer.finish());
             self.job.target.put(&self.line.lacks_path(at, millis, self.is_encrypted()), list).await?;
         }
-        Ok(Base { at, millis, bytes, due_at, listed_by: Instant::now() })
+        Ok(Base { at, millis, bytes, lacks_keys: left_out.has_keys(), due_at, listed_by: Instant::now() })
     }
 
     async fn save_hash(&self) -> Result<(), Failure> {
@@ -201,8 +216,7 @@ impl Writer<'_> {
         let Some(line) = lines.iter().find(|line| line.id == self.line.id) else { return Ok(()) };
         let Some(newest) = line.snapshots.last() else { return Ok(()) };
         let own_time = now_millis();
-        let (_, channel) = self.job.client.connect(0).await?;
-        let cluster_time = self.time(channel).await?;
+        let cluster_time = self.time(self.any_member().await?.channel).await?;
         // Two clocks must agree that a file is old, or that it is from the future.
         let since = own_time.min(cluster_time).saturating_sub(self.settings.keep_millis);
         let expired = line.expired(since, own_time.max(cluster_time));

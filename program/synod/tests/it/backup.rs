@@ -259,8 +259,38 @@ fn no_file_is_stored_without_the_record() {
         let mut writer = machine.start(&format!("exec synod backup run b --every 30s --{kind}-every 10ms"));
         wait_until(|| !files(&machine, kind).is_empty());
         machine.ok("synod backup forget \"$(uname -n):$(realpath b)\"");
-        writer.wait_for_words("has lost the backup's record");
+        writer.wait_for_words("lacks the backup's record");
     }
+}
+
+#[test]
+fn a_line_without_pieces_goes_on_from_its_snapshot() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    start_backup(&machine, "b").stop();
+    machine.ok("rm b/*/changes-* && synod put k 1 && synod put k 2");
+    start_backup(&machine, "b").stop();
+    let (other, _member) = restored(&machine, "b", "--to 2");
+    assert_eq!(other.ok("synod get k"), "k\n1\n");
+}
+
+// Guarantee (recovery): A restored copy at one of the writer's endpoints does not take the backup
+// from a cluster that is only restarting.
+#[test]
+fn the_writer_stays_with_the_cluster_of_its_line() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    start_backup(&machine, "b").stop();
+    let (copy, _copy) = restored(&machine, "b", "");
+    let mut writer =
+        start_backup(&machine, &format!("b --endpoints {},{}", machine.endpoint(), copy.endpoint()));
+    writer.wait_for_words("continuing");
+    member.stop();
+    writer.wait_for_words("lacks the backup's history");
+    let _member = machine.serve("", "");
+    machine.ok("synod put k 1");
+    wait_for_backup(&machine, &writer);
+    machine.ok("! ls -d b/line-0002-*");
 }
 
 // Guarantee (recovery): A restored cluster does not take over another cluster's backup in the place

@@ -1,8 +1,12 @@
 //! A continuous backup beside the faults. Its writer is killed, and its target fails and fills.
 //! After each window, restores to random revisions must give the model's keys. So must a restore
-//! to the last revision before a piece that is damaged or missing.
+//! to the last revision before a piece that is damaged or missing. Then an operator makes a
+//! mistake.
 
-use std::fs::{self, DirEntry};
+mod operator;
+
+use std::collections::BTreeSet;
+use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,6 +18,7 @@ use synod_check::etcd::Change;
 use synod_load::Rng;
 use synod_test_cluster::command::checked;
 use synod_test_cluster::{Cluster, Origin, POLL, Place, Process, Program};
+use tempfile::TempDir;
 
 use crate::connection::Connection;
 use crate::disks::Disks;
@@ -38,6 +43,16 @@ pub struct Backup {
     writer: Option<Process>,
     /// The target's own disk, if this user may make one.
     disk: Option<Disks>,
+    /// The number of the operator's mistakes so far.
+    mistakes: u64,
+}
+
+/// A member that was restored from the backup.
+struct Restored {
+    cluster: Cluster,
+    /// What the restore has added to the revision.
+    gap: u64,
+    _directory: TempDir,
 }
 
 impl Backup {
@@ -62,12 +77,17 @@ impl Backup {
             rng: Rng::new(seed, 2),
             writer: None,
             disk,
+            mistakes: 0,
         })
     }
 
     fn command(&self, words: &str) -> Command {
+        self.command_at(words, &self.endpoints)
+    }
+
+    fn command_at(&self, words: &str, endpoints: &str) -> Command {
         let mut command = Command::new(&self.program.path);
-        command.args(words.split(' ')).args(["--endpoints", &self.endpoints]).current_dir(&self.directory);
+        command.args(words.split(' ')).args(["--endpoints", endpoints]).current_dir(&self.directory);
         command.args(self.shared.login().map(|login| format!("--user={}:{}", login.name, login.password)));
         command
     }
@@ -81,12 +101,32 @@ impl Backup {
     /// Starts the writer again as a service manager would. It ends if it starts during an outage.
     fn supervise(&mut self) -> anyhow::Result<()> {
         if self.writer.as_mut().is_none_or(|writer| writer.exit_status().is_some()) {
-            let command = self.command(&format!("backup run {} {FLAGS}", self.target.display()));
-            let words =
-                Vec::from_iter([command.get_program()].into_iter().chain(command.get_args()).map(Into::into));
-            self.writer = Some(Process::start(&words, &self.directory.join("writer.log"))?);
+            self.writer = Some(self.start(&self.writer_command(), "writer.log")?);
         }
         Ok(())
+    }
+
+    fn writer_command(&self) -> Command {
+        self.command(&format!("backup run {} {FLAGS}", self.target.display()))
+    }
+
+    fn start(&self, command: &Command, log: &str) -> anyhow::Result<Process> {
+        let words = [command.get_program()].into_iter().chain(command.get_args());
+        Process::start(&Vec::from_iter(words.map(Into::into)), &self.directory.join(log))
+    }
+
+    /// The folders of the lines of history.
+    fn folders(&self) -> anyhow::Result<BTreeSet<PathBuf>> {
+        let entries = fs::read_dir(&self.target)?.flatten();
+        let lines = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("line-"));
+        Ok(lines.map(|entry| entry.path()).collect())
+    }
+
+    fn folder_of(&self, line: u64) -> anyhow::Result<PathBuf> {
+        let beginning = format!("line-{line:04}-");
+        let is_line =
+            |path: &PathBuf| path.file_name().is_some_and(|it| it.to_string_lossy().starts_with(&beginning));
+        self.folders()?.into_iter().find(is_line).context("the line has no folder")
     }
 
     /// Undoes the faults.
@@ -163,6 +203,9 @@ impl Backup {
         if let Some((piece, before)) = self.choose_piece(line, first..=until)? {
             self.spoil(line, &piece, before, &model_at(before)).await?;
         }
+        if first <= until {
+            self.make_mistake(line, until, &model_at(until)).await?;
+        }
         self.supervise()
     }
 
@@ -172,11 +215,8 @@ impl Backup {
         line: u64,
         known: RangeInclusive<u64>,
     ) -> anyhow::Result<Option<(PathBuf, u64)>> {
-        let is_line =
-            |it: &DirEntry| it.file_name().to_string_lossy().starts_with(&format!("line-{line:04}-"));
-        let folder = fs::read_dir(&self.target)?.flatten().find(is_line).context("the line has no folder")?;
         let (mut snapshots, mut pieces) = (Vec::<u64>::new(), Vec::<(u64, u64, PathBuf)>::new());
-        for file in fs::read_dir(folder.path())?.flatten() {
+        for file in fs::read_dir(self.folder_of(line)?)?.flatten() {
             // The name of an unfinished file has a further part.
             match Vec::from_iter(file.file_name().to_string_lossy().split(['-', '#']))[..] {
                 ["snapshot", revision, _, _] => snapshots.push(revision.parse()?),
@@ -216,7 +256,7 @@ impl Backup {
         Ok(fs::write(piece, sound)?)
     }
 
-    async fn compare(&self, line: u64, revision: u64, model: &Replay) -> anyhow::Result<()> {
+    async fn restore(&self, line: u64, revision: u64) -> anyhow::Result<Restored> {
         let directory = tempfile::tempdir_in(&self.directory)?;
         let mut cluster = Cluster::new(&self.program, directory.path(), Place::on_loopback(1)?);
         let origin = Origin { initial_cluster: cluster.initial_cluster(), joined: false };
@@ -228,8 +268,14 @@ impl Backup {
         restore.args(cluster.members[0].flags(&origin));
         Backup::output(restore).await?;
         cluster.start_all()?;
-        let mut connection = Connection::open_as(&cluster.members[0].endpoint(), self.shared.login()).await?;
-        let (_, found) = connection.all_keys(revision + gap).await?;
+        Ok(Restored { cluster, gap, _directory: directory })
+    }
+
+    async fn compare(&self, line: u64, revision: u64, model: &Replay) -> anyhow::Result<()> {
+        let restored = self.restore(line, revision).await?;
+        let endpoint = restored.cluster.members[0].endpoint();
+        let mut connection = Connection::open_as(&endpoint, self.shared.login()).await?;
+        let (_, found) = connection.all_keys(revision + restored.gap).await?;
         let wrong = found.iter().zip(model.pairs()).find(|(found, expected)| found != expected);
         let counts = (found.len(), model.pairs().count());
         ensure!(
