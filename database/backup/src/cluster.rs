@@ -14,7 +14,7 @@ use synod_database::times::Mark;
 /// A member may have to write out a large deletion before it can send it.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(330);
 
-fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Failure> {
+pub fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Failure> {
     T::from_bytes(bytes)
         .ok_or_else(|| Failure::usage("the cluster runs a later version: upgrade this program"))
 }

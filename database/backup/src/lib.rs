@@ -1,5 +1,5 @@
-//! The commands `synod backup`, `history`, `diff` and `undo`, and restores from a continuous
-//! backup. This crate only serves the program, and offers no API.
+//! The commands `synod backup`, `history`, `diff`, `undo` and `repair`, and restores from a
+//! continuous backup. This crate only serves the program, and offers no API.
 //!
 //! # How it works
 //! The writer is a client of the cluster, so a slow target cannot slow a member. About once a
@@ -22,6 +22,7 @@ mod overview;
 mod past;
 mod piece;
 mod removal;
+pub mod repair;
 mod restore;
 mod s3;
 pub mod scratch;

@@ -88,6 +88,8 @@ pub mod move_state;
 #[doc(hidden)]
 pub mod moving;
 pub mod node;
+#[doc(hidden)]
+pub mod outside_copy;
 pub mod peers;
 pub mod query;
 mod quota;

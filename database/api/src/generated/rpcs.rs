@@ -174,5 +174,7 @@ rpcs! {
     service "synod.scrub.Scrub" in scrub: Scrub, scrub_client::ScrubClient, scrub_server::ScrubServer {
         /// Begins a pass, or reports on one. It waits for the end of the pass for up to a second.
         ScrubPass = "Pass", Unary pass(PassRequest) -> PassResponse [];
+        /// Gives a single member lost keys from its backup or its standby, and lists those that are left.
+        ScrubRepair = "Repair", Unary repair(RepairRequest) -> RepairResponse [];
     }
 }

@@ -72,6 +72,11 @@ impl Restore {
         self.line.number
     }
 
+    /// The random id of that line, which the cluster's record has too.
+    pub(crate) fn line_id(&self) -> u64 {
+        self.line.id
+    }
+
     /// The revision of the moment.
     pub(crate) fn revision(&self) -> Revision {
         self.goal.revision

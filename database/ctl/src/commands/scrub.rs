@@ -88,7 +88,7 @@ async fn all_members(context: &Context) -> Result<Vec<(String, Client)>, Failure
 }
 
 /// Begins a pass, and shows its progress until it ends.
-async fn scrub(name: &str, member: &Client) -> Result<PassResponse, Failure> {
+pub async fn scrub(name: &str, member: &Client) -> Result<PassResponse, Failure> {
     let mut progress = ProgressLine::new();
     let mut number = 0;
     let ended = loop {

@@ -6,6 +6,7 @@ use synod_storage::mvcc::{LeaseId, Outcome, Revision, StoreError};
 
 use crate::auth::AuthError;
 use crate::change::Change;
+use crate::outside_copy::Receipt;
 use crate::shard_map::ShardError;
 use crate::watch::{WatchControl, WatchOutput};
 use crate::{Answer, Consistency, LeaseTime, MembershipRefusal, Query};
@@ -83,6 +84,9 @@ pub enum Reply {
         /// The encoded page, or [`StoreError::Compacted`].
         page: Result<Bytes, StoreError>,
     },
+    /// The result of [`Job::Offer`](super::Job::Offer), or why it was refused.
+    #[doc(hidden)]
+    Receipt(Result<Box<Receipt>, String>),
     /// The time of a lease; `None` if it does not exist.
     Lease(Option<LeaseTime>),
     /// An output of a watch stream.

@@ -249,6 +249,8 @@ impl Debug for Reply {
             Reply::Applied { outcome: Err(error), .. }
             | Reply::Read { answer: Err(error), .. }
             | Reply::BackupPage { page: Err(error), .. } => write!(f, "refused, {error}"),
+            Reply::Receipt(Ok(receipt)) => write!(f, "restored {} keys", receipt.supplied.restored),
+            Reply::Receipt(Err(reason)) => write!(f, "refused, {reason}"),
             Reply::Lease(Some(time)) => time.fmt(f),
             Reply::Lease(None) => f.write_str("no such lease"),
             Reply::Watch(output) => write!(f, "{}", watched(output)),
@@ -321,6 +323,7 @@ impl Debug for Job {
             Job::ReadPage { revision, .. } => write!(f, "read a page at {revision}"),
             Job::DoubtfulLeaseKeys { lease, .. } => write!(f, "check the keys of lease {lease:x}"),
             Job::BackupPage { until, .. } => write!(f, "fetch a page of a snapshot at {until}"),
+            Job::Offer { .. } => f.write_str("take lost keys from a copy"),
             Job::Snapshot(job) => job.fmt(f),
             Job::Persist { .. } => f.write_str("persist"),
             Job::LastBoot => f.write_str("find the last boot"),

@@ -12,6 +12,7 @@ use synod_storage::mvcc::{CopyCursor, LeaseId, RangeRequest, Revision};
 use crate::auth::{Caller, Login};
 use crate::change::ChangeName;
 use crate::decided::Decided;
+use crate::outside_copy::Offer;
 use crate::repair_message::RepairMessage;
 use crate::shard_map::{Holders, NO_KEYS, ShardChange};
 use crate::shard_messages::ShardMessages;
@@ -144,6 +145,14 @@ pub enum Job {
     /// Continue the repair of the store. A driver gives this job when one of its own reads has met
     /// damage.
     Repair,
+    /// Take lost keys from a backup or a standby, or only list them.
+    #[doc(hidden)]
+    Offer {
+        /// The driver's request.
+        id: RequestId,
+        /// The copy and its keys.
+        offer: Box<Offer>,
+    },
     /// The replica of a peer has sent a message about a repair.
     RepairMessage {
         /// The peer.

@@ -228,6 +228,8 @@ convert!(Reply {
     [Denied(AuthError::Shards(error))] = [ShardError(error)];
     [Denied(error)] = [Denied(error)];
     down New::Refused(refusal) => Reply::Refused(refusal.into());
+    // No released job has this reply.
+    down New::Receipt(_) => Reply::Completed;
     down New::BackupPage { revision, page } => {
         let as_keys = |value| RangeResponse { kvs: vec![KeyValue { value, ..KeyValue::default() }], ..RangeResponse::default() };
         Reply::Read { revision, answer: page.map(as_keys).map(Answer::Range) }
@@ -270,6 +272,7 @@ carried!(encode_job, decode_job: node::Job {
     31 => Repair,
     32 => RepairMessage { from, message },
     33 => DoubtfulLeaseKeys { id, lease, caller, writes },
+    34 => Offer { id, offer },
 });
 carried!(encode_done, decode_done: node::Done {
     0 => ShardStatus(status),

@@ -186,6 +186,7 @@ fn finish_batch<K: Kv>(
     for span in base.state.store.take_broken_history() {
         unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
         base.impairment.given_up += 1;
+        base.impairment.last_given_up = Some(span);
     }
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);

@@ -28,6 +28,8 @@ pub(super) struct Impairment {
     pub has_holes: bool,
     /// How often entries have replaced or deleted lost keys since the start.
     pub given_up: u64,
+    /// The gap in which the last of them has done that.
+    pub last_given_up: Option<Span>,
 }
 
 impl Impairment {

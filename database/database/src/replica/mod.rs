@@ -22,6 +22,7 @@ mod batch;
 mod config;
 mod force;
 mod impairment;
+mod offers;
 mod outcomes;
 mod pace;
 mod persistence;
@@ -584,6 +585,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             Job::ShardMessages { from, messages } => sharding.receive(base, from, &messages, out),
             Job::Link { peer, up } => sharding.link(base, peer, up, out),
             Job::Repair => {}
+            Job::Offer { id, offer } => {
+                let receipt = self.repairs.take_offer(base, &offer, out);
+                out.reply(id, Reply::Receipt(receipt.map(Box::new)));
+            }
             Job::RepairMessage { from, message } => self.repairs.receive(now, base, from, message, out),
         }
         self.repairs.step(now, base, sharding, &mut self.snapshots, out);

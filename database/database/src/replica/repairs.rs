@@ -32,6 +32,7 @@ use synod_storage::mvcc::{Damage, FirstOutcome, Operation, RepairAnswer, RepairS
 
 use super::apply::apply;
 use super::base::Base;
+use super::offers;
 use super::replacement::Replacement;
 use super::sharding::Sharding;
 use super::snapshots::Snapshots;
@@ -39,6 +40,7 @@ use super::state::{State, expect_engine, unless_damaged};
 use crate::change::Envelope;
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
+use crate::outside_copy::{Offer, Receipt};
 use crate::repair_message::{Repair, Response, Standing, name_of};
 use crate::shard_map::{Report, Shard, ShardMap, SpanSet};
 
@@ -84,8 +86,8 @@ pub struct DamageReport {
     pub must_recover: bool,
     /// The committed entries that were refused since the start, because they depend on lost data.
     pub refused: u64,
-    /// How often entries have replaced or deleted lost keys since the start.
-    pub given_up: u64,
+    /// The range of lost keys in which an entry has last replaced or deleted some since the start.
+    pub last_given_up: Option<Span>,
     /// The entries that other members have restored since the start.
     pub restored: u64,
     /// The bytes of their answers.
@@ -170,7 +172,7 @@ impl<K: Kv> Repairs<K> {
             replaced: replacement.successes,
             must_recover: questions.may_recover && cannot_replace && stalled_at.is_some(),
             refused: questions.refused,
-            given_up: impairment.given_up,
+            last_given_up: impairment.last_given_up.clone(),
             restored: questions.restored,
             fetched_bytes: questions.fetched_bytes,
         }
@@ -199,6 +201,25 @@ impl<K: Kv> Repairs<K> {
             Repair::Chunk(request, chunk) => self.replacement.receive(from, &request, chunk),
             Repair::EntriesWanted(_) | Repair::Entries(..) => {}
         }
+    }
+
+    /// Takes keys from a backup or a standby. An error is the reason for a refusal.
+    pub fn take_offer(
+        &mut self,
+        base: &mut Base<K>,
+        offer: &Offer,
+        out: &mut Output<Node>,
+    ) -> Result<Receipt, String> {
+        let mut receipt = offers::take(base, offer, out)?;
+        if offer.supply.is_none() {
+            // The store may still end some damage by itself.
+            receipt.is_examining |= self.questions.has_work;
+        } else {
+            self.questions.restored += base.state.store.take_restored();
+            self.questions.pause = Duration::ZERO;
+            self.questions.retry_at = None;
+        }
+        Ok(receipt)
     }
 
     /// Takes over what the engine has found, and does the next step of the repair. Returns whether

@@ -1,15 +1,17 @@
-//! The Scrub service, which is Synod's own and serves `synod scrub`.
+//! The Scrub service, which is Synod's own and serves `synod scrub` and `synod repair`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_api::summary::SCRUBBING;
+use synod_database::codec::Codec as _;
+use synod_database::outside_copy::Offer;
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::edge::Edge;
 use crate::member_api::{MemberApi, RequestError};
-use crate::proto::scrub::{PassRequest, PassResponse};
+use crate::proto::scrub::{PassRequest, PassResponse, RepairRequest, RepairResponse};
 
 /// The time that is left for the answer to reach the client.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -20,6 +22,14 @@ impl<B: MemberApi> ScrubService<B> {
     pub async fn pass(&self, request: PassRequest) -> Result<PassResponse, Status> {
         let member = self.0.backend.diagnosis().ok_or(RequestError::Unsupported("a scrub"))?;
         Ok(member.scrub(request).await?)
+    }
+
+    pub async fn repair(&self, request: RepairRequest) -> Result<RepairResponse, Status> {
+        let member = self.0.backend.diagnosis().ok_or(RequestError::Unsupported("a repair"))?;
+        let unknown =
+            || Status::invalid_argument("synod: expected an offer of this version's `synod repair`");
+        let offer = Offer::from_bytes(request.offer).ok_or_else(unknown)?;
+        Ok(RepairResponse { receipt: member.take_offer(offer).await?.to_bytes() })
     }
 }
 

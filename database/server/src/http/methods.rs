@@ -225,6 +225,7 @@ table! {
     BackupWriters: Root, [], unary!(BackupService.writers);
 
     ScrubPass: Root, [], unary!(ScrubService.pass);
+    ScrubRepair: Root, [], unary!(ScrubService.repair);
 
     HealthCheck: Anybody, [], Handler::Unary(check_health);
     HealthWatch: Anybody, [], Handler::HealthWatch;
@@ -280,7 +281,8 @@ pub async fn answer_for_status<B: MemberApi>(
     }
 }
 
-/// Whether a method only shows the member's state, so that a stalled member answers it too.
+/// Whether a method only shows the member's state or repairs it, so that a stalled member answers
+/// it too.
 pub fn is_diagnostic(method: RpcMethod) -> bool {
     matches!(
         method,
@@ -293,6 +295,7 @@ pub fn is_diagnostic(method: RpcMethod) -> bool {
             | RpcMethod::InspectRecord
             | RpcMethod::LoadTraffic
             | RpcMethod::ScrubPass
+            | RpcMethod::ScrubRepair
     )
 }
 

@@ -1,6 +1,7 @@
 //! What a member finds out about its own disk and its place in the cluster.
 
 use futures_util::future::BoxFuture;
+use synod_database::outside_copy::{Offer, Receipt};
 
 use super::RequestError;
 use crate::proto::scrub::{PassRequest, PassResponse};
@@ -11,6 +12,9 @@ use crate::proto::summary::FullSummaryResponse;
 pub trait DiagnosisApi: Send + Sync {
     /// Begins a pass over all files, or reports on one.
     fn scrub(&self, request: PassRequest) -> BoxFuture<'_, Result<PassResponse, RequestError>>;
+
+    /// Takes lost keys from a backup or a standby, or only lists them.
+    fn take_offer(&self, offer: Offer) -> BoxFuture<'_, Result<Receipt, RequestError>>;
 
     /// Whether the member refuses puts because of its disk, with or without an alarm.
     fn is_disk_full(&self) -> bool;

@@ -67,9 +67,14 @@ impl Gaps {
         self.set(gaps);
     }
 
+    /// Whether there is room for another gap.
+    pub fn may_divide(&self) -> bool {
+        self.iter().count() < GAPS_MAX
+    }
+
     /// Records that no entry of a span is missing any more.
     pub fn close(&mut self, space: Space, span: &Span) {
-        let may_divide = self.iter().count() < GAPS_MAX;
+        let may_divide = self.may_divide();
         let left = |gap: &Gap| {
             let parts =
                 [Direction::Forward, Direction::Backward].map(|it| before(gap.span.clone(), span, it));

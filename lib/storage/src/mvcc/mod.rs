@@ -41,6 +41,7 @@ mod range_tombstones;
 mod recent_events;
 mod record;
 mod repair;
+mod repair_from_copy;
 mod repair_messages;
 mod repair_originals;
 mod repair_progress;
@@ -53,6 +54,7 @@ mod state;
 mod steps;
 mod store;
 mod superseded_sizes;
+mod supply;
 mod types;
 mod version_cache;
 mod versions;
@@ -79,11 +81,13 @@ pub use self::{
     range_pages::{RangeCursor, RangePage, RangeTotal},
     record::KEY_BYTES_MAX,
     repair::RepairStep,
+    repair_from_copy::{SubRevisions, Supplied, SupplyObstacle},
     repair_messages::RepairAnswer,
     sizes::SpanSize,
     snapshot::{ChunkSummary, Installer, SnapshotChunk, SnapshotCursor},
     steps::{Decision, Step},
     store::{Applied, Events, RANGE_TOMBSTONE_KEYS_MIN, Store},
+    supply::Supply,
     types::*,
     view::View,
 };

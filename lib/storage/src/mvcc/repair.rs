@@ -14,7 +14,8 @@
 //! | a gap in `Milestone` | none: `Log` has the pointers | the milestones |
 //! | a gap in `LeaseKey` | none: `Current` has the leases | the attachments |
 //!
-//! The store's own originals are tried before any peer (`repair_originals.rs`).
+//! The store's own originals are tried before any peer (`repair_originals.rs`). Without a peer,
+//! an older copy can supply the newest versions (`repair_from_copy.rs`).
 //!
 //! A question about a gap lists the entries that are still there, so only missing ones are sent.
 //!
@@ -172,10 +173,10 @@ impl<K: Kv> Store<K> {
     }
 
     /// Runs work that sees the entries as they are, gaps or not.
-    fn repairing(
+    pub(super) fn repairing<T>(
         &mut self,
-        work: impl FnOnce(&mut Self) -> Result<bool, StoreError>,
-    ) -> Result<bool, StoreError> {
+        work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
         self.flush()?;
         self.overlay.begin(false);
         self.overlay.ignored = Ignored::All;
@@ -368,7 +369,7 @@ impl<K: Kv> Store<K> {
 
     /// The head of an entry whose value is damaged, with its user key if it has one, and its
     /// version.
-    fn head_of_damaged(
+    pub(super) fn head_of_damaged(
         &self,
         space: Space,
         key: &Bytes,
@@ -406,10 +407,14 @@ impl<K: Kv> Store<K> {
         Ok(is_useful)
     }
 
-    fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
-        let (at, bare) = (version.position.key(), Version { value: Bytes::new(), ..version.clone() });
+    /// Writes the value of a version wherever it is damaged. Returns whether it was anywhere.
+    /// `user_key` is empty if it is not known.
+    pub(super) fn restore_value(&mut self, user_key: &Bytes, version: &Version) -> Result<bool, StoreError> {
+        let at = version.position.key();
+        let bare = Version { value: Bytes::new(), ..version.clone() };
+        let restored_before = self.restored;
         // The entries of a version share their value in the engine, and so its damage.
-        for (space, key) in [(Space::Current, &wanted.key), (Space::Log, &at), (Space::Past, &at)] {
+        for (space, key) in [(Space::Current, user_key), (Space::Log, &at), (Space::Past, &at)] {
             let found = if key.is_empty() { None } else { self.head_of_damaged(space, key)? };
             if let Some((head, ..)) =
                 found.filter(|it| it.2 == bare && it.0.omitted_bytes == version.value.len())
@@ -419,6 +424,12 @@ impl<K: Kv> Store<K> {
                 self.restored += 1;
             }
         }
+        Ok(self.restored > restored_before)
+    }
+
+    fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
+        self.restore_value(&wanted.key, version)?;
+        let at = version.position.key();
         let is_walked = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
         if is_walked && self.overlay.get_head(wanted.space, &at)?.is_none() {
             // A change that only a pointer leads to needs no pointer of its own.
@@ -493,7 +504,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// Writes the versions whose keys are in a span, and are still missing.
-    fn restore_keys(
+    pub(super) fn restore_keys(
         &mut self,
         span: &Span,
         versions: impl IntoIterator<Item = CopiedChange>,
@@ -553,7 +564,7 @@ impl<K: Kv> Store<K> {
     }
 
     /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.
-    fn close_keys(&mut self, span: &Span) {
+    pub(super) fn close_keys(&mut self, span: &Span) {
         self.overlay.gaps.close(Space::Current, span);
         let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
         self.counts.recount(&mut self.overlay, span);

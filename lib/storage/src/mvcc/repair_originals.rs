@@ -46,13 +46,19 @@ impl<K: Kv> Store<K> {
         views.filter_map(|view| view.answer_as_original(question)).collect()
     }
 
-    /// Reads the beginning of a span within a gap. `None` if the newest original cannot be opened.
-    pub(super) fn keys_of_originals(&self, mut span: Span) -> Result<Option<OriginalKeys>, StoreError> {
+    /// The deletions in a span of a gap since the newest original was set aside.
+    pub(super) fn deletions_within(&self, span: &Span) -> Result<Deletions, StoreError> {
         let mut deletions = Deletions::default();
-        for records in Deletions::records_for(&span) {
+        for records in Deletions::records_for(span) {
             let records = self.overlay.resident_entries(Space::Meta, records)?;
             records.into_iter().try_for_each(|record| deletions.add(record))?;
         }
+        Ok(deletions)
+    }
+
+    /// Reads the beginning of a span within a gap. `None` if the newest original cannot be opened.
+    pub(super) fn keys_of_originals(&self, mut span: Span) -> Result<Option<OriginalKeys>, StoreError> {
+        let mut deletions = self.deletions_within(&span)?;
         let mut found = BTreeMap::new();
         let mut is_complete = false;
         for age in 0..self.overlay.engine.originals() {
@@ -148,7 +154,12 @@ fn read_version(original: &impl Reader, key: &[u8]) -> Option<Version> {
     Version::decode_current(original.get(Space::Current, key).ok()??).ok()
 }
 
-fn add_deletions(original: &impl Reader, span: &Span, deletions: &mut Deletions) -> Result<(), StoreError> {
+/// Adds the deletions that an original has recorded in a span of its gaps.
+pub(super) fn add_deletions(
+    original: &impl Reader,
+    span: &Span,
+    deletions: &mut Deletions,
+) -> Result<(), StoreError> {
     for records in Deletions::records_for(span) {
         for record in original.scan(Space::Meta, records, Direction::Forward) {
             deletions.add(record?)?;

@@ -4,7 +4,7 @@
 //! change is lost, the new store is compacted up to the revision from which its history is whole.
 //! So a client is told that the past is compacted, and never gets a past with a hole.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -161,10 +161,12 @@ impl<S: Reader> View<S> {
     fn find_losses(&self) -> Result<(Revision, BTreeSet<Bytes>), StoreError> {
         let ends = self.snapshot.gaps.of(Space::Log).filter_map(|gap| gap.span.end.as_ref());
         let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
-        let (reader, mut lost) = (&self.snapshot.inner, BTreeSet::new());
+        let reader = &self.snapshot.inner;
+        let mut lost_at = BTreeMap::new();
         for change in self.changes_from(whole_from) {
             let change = change?;
-            let (main, was_lost) = (change.position.main, lost.remove(&change.key));
+            let main = change.position.main;
+            let was_lost = lost_at.remove(&change.key).is_some();
             if let Some(pointer) = change.previous.filter(|pointer| *pointer != COMPACTED_VERSION) {
                 if if_sound(superseded_version(reader, pointer))?.is_none() {
                     whole_from = whole_from.max(main + Revision::from(pointer.position.main == main));
@@ -174,7 +176,17 @@ impl<S: Reader> View<S> {
                 whole_from = whole_from.max((main + 1).min(self.state.revision));
             }
             if !change.deleted && if_sound(any_copy(reader, &change))?.is_none() {
-                lost.insert(Bytes::copy_from_slice(&change.key));
+                lost_at.insert(Bytes::copy_from_slice(&change.key), main);
+            }
+        }
+        let mut lost = BTreeSet::new();
+        for (key, main) in lost_at {
+            // The deletion of a lost key leaves no event. Then only history is missing.
+            if main < self.state.revision && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None))
+            {
+                whole_from = whole_from.max(main + 1);
+            } else {
+                lost.insert(key);
             }
         }
         // Keys were given up and deleted until then, which their history does not show.

@@ -8,6 +8,7 @@ mod last_copy;
 mod originals;
 mod quota;
 mod repair;
+mod repair_from_copy;
 mod spans;
 mod store_model;
 mod strategies;

@@ -316,7 +316,7 @@ fn a_flipped_bit_in_a_table_is_corrected_in_place() {
 }
 
 /// Applies an operation as the only copy does.
-fn apply_alone(store: &mut Store<MemoryKv>, operation: &Operation) -> Applied {
+pub fn apply_alone(store: &mut Store<MemoryKv>, operation: &Operation) -> Applied {
     for tolerance in [Tolerance::Strict, Tolerance::LastCopy, Tolerance::LastCopy, Tolerance::Refusing] {
         store.set_tolerance(tolerance);
         let applied = unless_damaged(store.apply(store.applied_index() + 1, operation, Events::Collect));

@@ -107,6 +107,8 @@ pub enum Command {
     Defrag(defrag::Arguments),
     /// Read all files of members from their disks, and repair the damage
     Scrub(scrub::Arguments),
+    /// Fetch the keys that a single member has lost from its backup or its standby
+    Repair(synod_backup::repair::Arguments),
     /// List or clear the alarms that members have raised
     Alarm(alarm::Arguments),
     /// Manage users and their roles
@@ -219,6 +221,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
             | Command::Backup(_)
             | Command::Diff(_)
             | Command::Undo(_)
+            | Command::Repair(_)
             | Command::Hashkv(_)
             | Command::Salvage(_)
             | Command::Move(_)
@@ -254,6 +257,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::History(arguments) => synod_backup::history::run(&context, &arguments),
         Command::Diff(arguments) => synod_backup::diff::run(&context, &arguments),
         Command::Undo(arguments) => synod_backup::undo::run(&context, &arguments),
+        Command::Repair(arguments) => synod_backup::repair::run(&context, &arguments),
         Command::Hashkv(arguments) => hashkv::run(&context, &arguments),
         Command::Move(command) => moving::run(&context, &command),
         Command::Downgrade(command) => downgrade::run(&context, command),

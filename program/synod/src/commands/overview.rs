@@ -5,7 +5,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Use keys", &["get", "put", "del", "txn", "watch", "lease", "lock", "elect"]),
     ("Inspect", &["status", "top", "history", "diff", "endpoint", "alarm", "bench", "check"]),
     ("Maintain", &["member", "shard", "move-leader", "compact", "defrag", "scrub", "downgrade"]),
-    ("Back up", &["backup", "snapshot", "undo", "salvage", "hashkv", "make-mirror"]),
+    ("Back up", &["backup", "snapshot", "undo", "repair", "salvage", "hashkv", "make-mirror"]),
     ("Control access", &["auth", "user", "role"]),
     ("Experiment", &["lab", "node"]),
     ("Other services", &["available", "ntp", "kdc"]),

@@ -31,6 +31,7 @@ mod process;
 #[cfg(feature = "lab")]
 mod released;
 mod released_backups;
+mod repair;
 mod scrub;
 mod serving;
 mod setups;

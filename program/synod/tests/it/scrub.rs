@@ -11,14 +11,19 @@ const ADD: &str = "synod member add b --peer-urls http://127.0.0.1:$PEER2";
 /// A member that scrubs only on request, with the key `large` in a value file.
 fn with_large_value(machine: &Machine) -> Member {
     let member = machine.serve("", "--scrub-bytes-per-second 0 --bcrypt-cost 4");
-    // Random bytes are not compressed, so the marker can be found in the store's files.
-    let random = "$(head -c 6000 /dev/urandom | base64)";
-    machine.ok(&format!("synod put large \"{random}{MARKER}{random}\"; synod defrag"));
+    put_large_value(machine);
     member.stop();
     machine.serve("", "--scrub-bytes-per-second 0 --bcrypt-cost 4")
 }
 
-fn flip_bit_of_value(machine: &Machine) {
+/// Puts the key `large`, whose value is in a value file after the next stop.
+pub fn put_large_value(machine: &Machine) {
+    // Random bytes are not compressed, so the marker can be found in the store's files.
+    let random = "$(head -c 6000 /dev/urandom | base64)";
+    machine.ok(&format!("synod put large \"{random}{MARKER}{random}\"; synod defrag"));
+}
+
+pub fn flip_bit_of_value(machine: &Machine) {
     for path in machine.ok(&format!("grep -r -l {MARKER} a.etcd/member/store")).lines() {
         let bytes = fs::read(machine.path(path)).expect("a file of the member");
         let at = bytes.windows(MARKER.len()).position(|it| it == MARKER.as_bytes()).expect("the marker");

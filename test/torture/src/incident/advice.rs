@@ -4,8 +4,8 @@ use std::fmt;
 
 /// Commands that cure nothing, or that are named without the arguments that they need.
 const NO_CURES: [&str; 7] = ["status", "scrub", "top", "endpoint", "help", "shard list", "member list"];
-const INCOMPLETE: [&str; 6] =
-    ["del --escaped", "member add", "member remove", "shard unpin", "shard move", "shard back"];
+const INCOMPLETE: [&str; 7] =
+    ["del --escaped", "repair", "member add", "member remove", "shard unpin", "shard move", "shard back"];
 const FORCE: &str = " with --force-new-cluster";
 
 /// A step that the operator is told to take.

@@ -1,4 +1,4 @@
-//! Scrubs on request, and what a member's summary says about its troubles.
+//! Scrubs and repairs on request, and what a member's summary says about its troubles.
 
 use std::time::Duration;
 
@@ -6,10 +6,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use synod_database::Level;
 use synod_database::guard::Condition;
+use synod_database::node::{Job, Reply};
+use synod_database::outside_copy::{Offer, Receipt};
 use synod_datadir::free_space::bytes_on_disk;
 use tonic::Code;
 
-use super::MemberHandle;
+use super::{MemberHandle, unexpected_reply};
 use crate::engine::state::retries::Work;
 use crate::engine::state::scrubs::Scope;
 use crate::member_api::{DiagnosisApi, RequestError};
@@ -90,6 +92,16 @@ impl MemberHandle {
 impl DiagnosisApi for MemberHandle {
     fn scrub(&self, request: PassRequest) -> BoxFuture<'_, Result<PassResponse, RequestError>> {
         self.report_on_pass(request).boxed()
+    }
+
+    fn take_offer(&self, offer: Offer) -> BoxFuture<'_, Result<Receipt, RequestError>> {
+        Box::pin(async move {
+            match self.ask_replica(|id| Job::Offer { id, offer: Box::new(offer) }).await? {
+                Reply::Receipt(Ok(receipt)) => Ok(*receipt),
+                Reply::Receipt(Err(reason)) => Err(RequestError::Refused(format!("synod: {reason}"))),
+                _ => Err(unexpected_reply()),
+            }
+        })
     }
 
     fn is_disk_full(&self) -> bool {

@@ -255,11 +255,17 @@ fn describe(report: &DamageReport) -> Option<String> {
              Failing that, overwrite a lost value, or delete a lost range of keys as a whole with \
              `synod del --escaped`"
         }
-        (true, true) => {
+        (true, true) if report.is_divided => {
             "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
              keys come back if their file can be read again. If it cannot, overwrite a lost value, \
              delete a lost range of keys as a whole with `synod del --escaped`, or stop the member and run \
              `synod salvage`"
+        }
+        (true, true) => {
+            "There is no other copy in the cluster. Keep the data of former members, which may have one. The \
+             keys come back if their file can be read again, and `synod repair` fetches them from a backup or \
+             a standby. Failing that, overwrite a lost value, delete a lost range of keys as a whole with \
+             `synod del --escaped`, or stop the member and run `synod salvage`"
         }
     };
     is_damaged(report).then(|| format!("{what}{stalled}. {next}"))

@@ -72,18 +72,31 @@ struct Pass<'a> {
     began: Instant,
     report: PassReport,
     is_interrupted: bool,
+    /// See [`Scrubbed::has_skipped_values`].
+    has_skipped_values: bool,
 }
 
 impl<'a> Pass<'a> {
     fn new(shared: &'a Shared, bytes_per_second: Option<u64>, ended: &'a Receiver<()>) -> Pass<'a> {
         let report = PassReport::default();
-        Pass { shared, bytes_per_second, ended, began: Instant::now(), report, is_interrupted: false }
+        Pass {
+            shared,
+            bytes_per_second,
+            ended,
+            began: Instant::now(),
+            report,
+            is_interrupted: false,
+            has_skipped_values: false,
+        }
     }
 
     fn run_requested(mut self, scope: Scope, data_dir: &Path) {
         self.read(scope, data_dir);
         if self.report.findings > 0 {
             self.wait_for_repair();
+        }
+        if self.has_skipped_values && !self.is_interrupted {
+            self.read_skipped_values();
         }
         self.report.problems.extend(self.shared.known_damage());
         if self.is_interrupted {
@@ -112,13 +125,24 @@ impl<'a> Pass<'a> {
 
     fn read_store(&mut self) -> Result<(), KvError> {
         let shared = self.shared;
+        let mut counted = Scrubbed::default();
         let mut follow = |so_far: Scrubbed| {
             shared.review_damage();
-            self.count(so_far.bytes - self.report.read_bytes, so_far.damaged - self.report.findings)
+            let before = std::mem::replace(&mut counted, so_far);
+            self.count(so_far.bytes - before.bytes, so_far.damaged - before.damaged)
         };
         let all = shared.store.views.scrub(&mut follow)?;
         follow(all);
+        self.has_skipped_values = all.has_skipped_values;
         Ok(())
+    }
+
+    /// Reads the store again, now that the damaged blocks should be gone.
+    fn read_skipped_values(&mut self) {
+        if self.read_store().is_err() || self.has_skipped_values {
+            self.report.problems.push("a damaged table has kept the pass from reading all values".to_owned());
+        }
+        self.wait_for_repair();
     }
 
     fn read_other_files(&mut self, data_dir: &Path) {

@@ -27,7 +27,7 @@ use synod_database::replica::{DamageReport, Replica};
 use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
-use synod_storage::kv::MemoryKv;
+use synod_storage::kv::{MemoryKv, Span};
 
 use super::driver::{Driver, Start};
 use super::nodes::Nodes;
@@ -193,12 +193,20 @@ impl BitRot {
         self.orders.add(node, order, self.draw.below(u64::MAX));
     }
 
-    /// Whether a damaged member has given up lost keys, and is the only one to hold some shard.
+    /// Whether a damaged member has given up lost keys of a shard that no other member has, running
+    /// or down. Keys that it gives up otherwise are left to the checks.
     pub fn has_lost_last_copy(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
-        let has_given_up =
-            |it: &&Replica<MemoryKv>| it.is_divided() && it.is_damaged() && it.damage().given_up > 0;
-        let damaged = self.damaged.iter().filter_map(|node| view.replica(*node));
-        damaged.filter(has_given_up).any(|replica| is_only_holder(replica, view, members))
+        self.damaged.iter().any(|node| {
+            let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) else {
+                return false;
+            };
+            let Some(given_up) = replica.damage().last_given_up else { return false };
+            let mut shards = replica.shard_map().iter().filter(|(span, _)| span.overlaps(&given_up));
+            shards.any(|(span, shard)| {
+                let mut others = members.iter().filter(|other| *other != node);
+                others.all(|other| !shard.replicas.contains(other) && !holds(view, *other, &span))
+            })
+        })
     }
 
     /// Whether a reply only says that damage was met. Its client learns nothing from it.
@@ -247,9 +255,13 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     divided.any(|replica| is_only_holder(replica, view, members))
 }
 
+/// Whether a member runs, and holds these keys.
+fn holds(view: &dyn Nodes, node: NodeId, span: &Span) -> bool {
+    view.replica(node).is_some_and(|replica| replica.held_keys().covers(span))
+}
+
 /// Whether a replica holds a shard that no other running member holds.
 fn is_only_holder(replica: &Replica<MemoryKv>, view: &dyn Nodes, members: &[NodeId]) -> bool {
-    let replicas = || members.iter().filter_map(|node| view.replica(*node));
     let mut own = replica.shard_map().iter().filter(|(span, _)| replica.held_keys().covers(span));
-    own.any(|(span, _)| replicas().filter(|it| it.held_keys().covers(&span)).count() == 1)
+    own.any(|(span, _)| members.iter().filter(|node| holds(view, **node, &span)).count() == 1)
 }

@@ -46,6 +46,9 @@ pub struct Scrubbed {
     pub bytes: u64,
     /// The tables and values that were damaged.
     pub damaged: u64,
+    /// Whether a damaged table has kept it from reading some values. The next pass reads them, once
+    /// the damage is cut out.
+    pub has_skipped_values: bool,
 }
 
 /// The bytes of a value in its file.
@@ -195,7 +198,10 @@ impl Pass<'_> {
                     entries += 1;
                     Ok(entries < STEP_ENTRIES)
                 }) {
-                    Err(KvError::Damaged { .. }) => true,
+                    Err(KvError::Damaged { .. }) => {
+                        self.result.has_skipped_values = true;
+                        true
+                    }
                     is_done => is_done?,
                 };
             drop(tables);

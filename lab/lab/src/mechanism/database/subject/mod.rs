@@ -657,8 +657,9 @@ impl Subject for DatabaseSubject {
     }
 
     fn unjudged(&self) -> Vec<(&'static str, &'static str)> {
-        let reason = "the only copy of a shard has lost keys";
-        Vec::from_iter(self.has_lost_keys.then_some(("liveness", reason)))
+        let reason = "the checks have ended when the only copy of a shard gave up keys";
+        let unjudged = if self.has_lost_keys { super::properties::PROPERTIES } else { &[] };
+        unjudged.iter().map(|property| (property.name, reason)).collect()
     }
 
     fn message_bytes(&self, message: &Message) -> usize {

@@ -1,0 +1,167 @@
+//! The calls to the damaged member.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use synod_api::scrub::RepairRequest;
+use synod_cli_support::Failure;
+use synod_cli_support::progress::ProgressLine;
+use synod_client::survey::unless_missing;
+use synod_client::words::counted;
+use synod_client::{self as client, Client, Repeat};
+use synod_ctl::{block_on, scrub};
+use synod_database::codec::Codec as _;
+use synod_database::outside_copy::{Offer, OutsideCopy, Receipt};
+use synod_storage::kv::{Reader, Span};
+use synod_storage::mvcc::{Revision, SupplyObstacle, View};
+
+use crate::cluster::decoded;
+
+/// How long a busy member is asked again, and how often.
+const BUSY_MAX: Duration = Duration::from_secs(60);
+const BUSY_PAUSE: Duration = Duration::from_millis(200);
+/// A standby renews its witness within two seconds of a change.
+const PROOF_WAIT_MAX: Duration = Duration::from_secs(6);
+/// A failing disk may damage further values in each round.
+const ROUNDS_MAX: usize = 32;
+
+pub struct Member {
+    client: Client,
+}
+
+/// What the member lacks.
+#[derive(Default)]
+pub struct Damage {
+    pub lost: Vec<Span>,
+    pub has_lost_history: bool,
+    /// What else a scrub has reported. It may have missed lost keys then.
+    pub other_problems: Vec<String>,
+}
+
+/// What a copy has given.
+#[derive(Default)]
+pub struct Repaired {
+    /// The revision at which it was read; `None` if it was not needed.
+    pub revision: Option<Revision>,
+    pub restored: u64,
+    /// Whether it was too old for some range of lost keys.
+    pub is_too_old: bool,
+}
+
+impl Member {
+    pub fn new(client: Client) -> Member {
+        Member { client }
+    }
+
+    /// Fails if the member would refuse a repair. Returns the last revision that it takes from the
+    /// copy.
+    pub fn check(&self, copy: Option<OutsideCopy>) -> Result<Revision, Failure> {
+        Ok(self.send(&Offer { copy, ..Offer::default() })?.revision)
+    }
+
+    /// Has the member read all its files, so that it knows all its damage.
+    pub fn find_damage(&self) -> Result<Damage, Failure> {
+        let pass = block_on(scrub::scrub("the member", &self.client))?;
+        let mut damage = self.damage()?;
+        if damage.lost.is_empty() && !damage.has_lost_history {
+            damage.other_problems = pass.problems;
+        }
+        Ok(damage)
+    }
+
+    /// The damage that the member knows of.
+    pub fn damage(&self) -> Result<Damage, Failure> {
+        let mut damage = Damage::default();
+        let mut next = Some(Bytes::new());
+        while let Some(from) = next {
+            let receipt = self.send_patiently(&Offer { from, ..Offer::default() })?;
+            next = receipt.lost.last().and_then(|span| span.end.clone());
+            damage.lost.extend(receipt.lost);
+            damage.has_lost_history = receipt.has_lost_history;
+        }
+        Ok(damage)
+    }
+
+    /// Supplies the lost keys from the view of a copy.
+    pub fn repair(&self, copy: OutsideCopy, view: &View<impl Reader>) -> Result<Repaired, Failure> {
+        let revision = self.shared_revision(copy, view.revision())?;
+        let mut repaired = Repaired { revision: Some(revision), ..Repaired::default() };
+        for _ in 0..ROUNDS_MAX {
+            let before = repaired.restored;
+            self.supply_once(copy, view, revision, &mut repaired)?;
+            // The member records a limited number of damaged values, so a scrub may find more.
+            if repaired.restored == before || self.find_damage()?.lost.is_empty() {
+                break;
+            }
+        }
+        Ok(repaired)
+    }
+
+    /// The revision at which a copy is read. The proof of its `newest` one may be on its way.
+    fn shared_revision(&self, copy: OutsideCopy, newest: Revision) -> Result<Revision, Failure> {
+        let began = Instant::now();
+        loop {
+            let shared = self.check(Some(copy))?;
+            if shared >= newest || began.elapsed() > PROOF_WAIT_MAX {
+                return Ok(shared.min(newest));
+            }
+            sleep(BUSY_PAUSE);
+        }
+    }
+
+    /// Goes through the lost keys in their order.
+    fn supply_once(
+        &self,
+        copy: OutsideCopy,
+        view: &View<impl Reader>,
+        revision: Revision,
+        repaired: &mut Repaired,
+    ) -> Result<(), Failure> {
+        let unreadable = |error| Failure::refused(format!("the copy lacks revision {revision}: {error}"));
+        let mut progress = ProgressLine::new();
+        let mut lost = self.send_patiently(&Offer::default())?.lost;
+        while !lost.is_empty() {
+            let supply = view.supply(&lost, revision).map_err(unreadable)?;
+            let next = supply.spans.last().and_then(|span| span.end.clone());
+            let from = next.clone().unwrap_or_default();
+            let receipt = self.send_patiently(&Offer { copy: Some(copy), supply: Some(supply), from })?;
+            repaired.restored += receipt.supplied.restored;
+            repaired.is_too_old |= receipt.supplied.obstacle == Some(SupplyObstacle::UnknownChanges);
+            lost = if next.is_some() { receipt.lost } else { Vec::new() };
+            if progress.is_due() {
+                progress.show(&format!("Restored {}", counted(repaired.restored as usize, "key")));
+            }
+        }
+        progress.clear();
+        Ok(())
+    }
+
+    /// Repeats an offer while the member is busy with its damage.
+    fn send_patiently(&self, offer: &Offer) -> Result<Receipt, Failure> {
+        let began = Instant::now();
+        let mut restored = 0;
+        loop {
+            let mut receipt = self.send(offer)?;
+            restored += receipt.supplied.restored;
+            if !receipt.is_examining && receipt.supplied.obstacle != Some(SupplyObstacle::Busy) {
+                receipt.supplied.restored = restored;
+                return Ok(receipt);
+            }
+            if began.elapsed() > BUSY_MAX {
+                return Err(Failure::refused(
+                    "the member has been busy with its damage or with a large deletion for a minute. \
+                     `synod status` says what it needs. Run the command again afterwards",
+                ));
+            }
+            sleep(BUSY_PAUSE);
+        }
+    }
+
+    fn send(&self, offer: &Offer) -> Result<Receipt, Failure> {
+        let request = RepairRequest { offer: offer.to_bytes() };
+        let send = async |channel| unless_missing(client::scrub(channel).repair(request.clone()).await);
+        let answer = block_on(self.client.call_patiently(Repeat::Allowed, send))?;
+        decoded(answer.ok_or_else(|| Failure::refused("expected a member of Synod 0.1.5 or later"))?.receipt)
+    }
+}

@@ -1,0 +1,111 @@
+//! `synod repair`: gives a single member the keys that its disk has lost, from its backup or its
+//! standby.
+
+mod member;
+mod report;
+mod standby;
+
+use std::path::{Path, PathBuf};
+
+use synod_cli_support::{Exit, Failure};
+use synod_client::Client;
+use synod_client::moment::Moment;
+use synod_ctl::Context;
+use synod_database::outside_copy::OutsideCopy;
+
+use self::member::{Member, Repaired};
+use self::report::Report;
+use crate::output::print;
+use crate::restore::Restore;
+use crate::restore::selection::Selection;
+
+const EXAMPLES: &str = "\
+Examples:
+  synod repair --from-backup s3://backups/prod
+  synod repair --from-standby https://10.0.1.5:2379
+
+The member keeps running. A key comes back only in the version that was lost, so
+no revision is made and no watch gets an event. The exit code is 0 if the member
+has all its keys in the end, 1 if some are still lost, and 2 if none is known to
+be lost but the scrub has found another problem.
+";
+
+/// The copy that has the lost keys.
+#[derive(Debug, clap::Args)]
+#[command(before_help = EXAMPLES)]
+#[command(group = clap::ArgGroup::new("copy").required(true).args(["from_backup", "from_standby"]))]
+pub struct Arguments {
+    /// Take the keys from this continuous backup of the member
+    #[arg(long, value_name = "TARGET")]
+    from_backup: Option<PathBuf>,
+    /// Take the keys from the standby with these client URLs. It gets the same credentials
+    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["identity", "line"])]
+    from_standby: Vec<String>,
+    /// Where to unpack the copy. Nothing stays there
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    directory: PathBuf,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// Scrubs the member, and repairs the keys that it has lost.
+pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    let wants_json = context.wants_json()?;
+    let member = Member::new(context.client()?);
+    // A wrong copy is refused before the scrub, which may take long.
+    let copy = match &arguments.from_backup {
+        Some(target) => Chosen::Backup(Box::new(plan(target, &arguments.selection, &member)?)),
+        None => Chosen::Standby(Client::with_endpoints(&context.client_options()?, &arguments.from_standby)?),
+    };
+    member.check(None)?;
+    let mut repaired = Repaired::default();
+    let mut damage = member.find_damage()?;
+    if !damage.lost.is_empty() {
+        repaired = copy.repair(&member, &arguments.directory)?;
+        damage = member.damage()?;
+    }
+    let report = Report { repaired, damage };
+    let text = if wants_json { report.json().to_string() } else { report.text() };
+    print(&format!("{text}\n"))?;
+    Ok(report.exit())
+}
+
+enum Chosen {
+    Backup(Box<Restore>),
+    Standby(Client),
+}
+
+impl Chosen {
+    fn repair(self, member: &Member, directory: &Path) -> Result<Repaired, Failure> {
+        match self {
+            Chosen::Backup(mut restore) => {
+                let copy = copy_of(&restore);
+                restore.rehearse(directory, |store| member.repair(copy, &store.view()))
+            }
+            Chosen::Standby(client) => standby::read(&client, directory, |view| {
+                member.repair(OutsideCopy::of_standby(view).map_err(Failure::refused)?, view)
+            }),
+        }
+    }
+}
+
+/// The last moment of a backup that has all keys and the member's history.
+fn plan(target: &Path, selection: &Selection, member: &Member) -> Result<Restore, Failure> {
+    let mut restore = Restore::plan(target, selection, None)?;
+    let selection = Selection { line: Some(restore.line()), ..selection.clone() };
+    let plan_at = |revision| Restore::plan(target, &selection, Some(Moment::Revision(revision)));
+    let shared = member.check(Some(copy_of(&restore)))?;
+    if shared < restore.revision() {
+        restore = plan_at(shared)?;
+    }
+    if restore.lacks().is_empty() {
+        return Ok(restore);
+    }
+    let incomplete =
+        "that backup has no usable snapshot with all keys; `synod backup list` shows what it has";
+    plan_at(restore.last_complete_revision().ok_or_else(|| Failure::refused(incomplete))?.min(shared))
+}
+
+fn copy_of(restore: &Restore) -> OutsideCopy {
+    OutsideCopy::Backup { line: restore.line_id() }
+}

@@ -1,0 +1,338 @@
+//! Repairs the newest versions of a store from an older copy, such as a backup.
+//!
+//! The repair is exact: it makes no revision, and a key comes back only in the version that was
+//! lost. The owner must know that the copy has this store's history.
+//!
+//! # Values
+//! The head of a damaged value names its version, so the copy either has that version or not.
+//!
+//! # Keys
+//! A key that is missing in a gap has not been put since it was lost, and a deletion since then has
+//! a record (`deletions.rs`). The changes between the copy and the loss are in the `Log` of the
+//! original that was set aside then, which no compaction reaches. They replace what the copy has.
+//! If one of them cannot be read, its key stays lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::{
+    Revision, Store, StoreError, View,
+    changes::place_in,
+    copy::CopiedChange,
+    deletions::Deletions,
+    gaps::{Guarded, revisions},
+    record::{LoggedChange, Version, damaged},
+    repair_originals::add_deletions,
+    supply::{Supply, version_of},
+    versions::{is_missing, written_version},
+};
+use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span, before, successor};
+
+/// The most spans in a list of lost keys.
+const LOST_SPANS_MAX: usize = 256;
+/// The most changes since the copy. No operation is applied while they are read.
+const LATER_CHANGES_MAX: usize = 1 << 20;
+/// No revision has that many changes, so a sub-revision with this bit is no other version's.
+const UNKNOWN_SUB_REVISION: u32 = 1 << 31;
+
+/// Whether a copy has numbered the changes within each revision as the damaged store has.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubRevisions {
+    /// It has taken them over, as a backup does.
+    Same,
+    /// It has repeated the changes, and may have counted those of a large deletion differently.
+    MayDiffer,
+}
+
+/// Why a store takes no missing keys from a supply.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SupplyObstacle {
+    /// It is still examining its tables, or writing out a large deletion. That passes.
+    Busy,
+    /// It cannot tell what has become of the keys since the revision of the copy.
+    UnknownChanges,
+}
+
+/// What a store has made of a supply.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Supplied {
+    /// The keys that can be read again.
+    pub restored: u64,
+    /// Why it has left some missing keys.
+    pub obstacle: Option<SupplyObstacle>,
+}
+
+/// A part of a gap, and what has happened since its keys were lost.
+struct Loss {
+    span: Span,
+    /// The age of the original that was set aside then.
+    age: usize,
+    deletions: Deletions,
+}
+
+/// What has become of a key.
+enum Fate {
+    Has(Version),
+    Deleted,
+    /// Its last put cannot be read.
+    Unknown,
+}
+
+impl<K: Kv> Store<K> {
+    /// The first spans from a key on in which newest versions are damaged or may be missing. They
+    /// ascend and do not overlap.
+    #[doc(hidden)]
+    pub fn lost_keys(&self, from: &Bytes) -> Vec<Span> {
+        let gaps = &self.overlay.gaps;
+        let rest = Span { start: from.clone(), end: None };
+        let values = self.values.entries.range((Space::Current, from.clone())..(Space::Past, Bytes::new()));
+        let values = values.map(|(_, key)| key).filter(|key| !gaps.contains(Space::Current, key));
+        let mut lost = Vec::from_iter(values.take(LOST_SPANS_MAX).map(span_of));
+        lost.extend(gaps.of(Space::Current).map(|gap| gap.span.intersection(&rest)));
+        lost.retain(|span| !span.is_empty());
+        lost.sort_by(|one, other| one.start.cmp(&other.start));
+        lost.truncate(LOST_SPANS_MAX);
+        lost
+    }
+
+    /// Restores the lost keys that a supply has in their newest versions, and flushes.
+    ///
+    /// # Errors
+    /// [`StoreError::Snapshot`] for a supply that no copy of this store can give. Otherwise as
+    /// [`Store::repair_step`].
+    #[doc(hidden)]
+    pub fn take_supply(&mut self, supply: &Supply, numbers: SubRevisions) -> Result<Supplied, StoreError> {
+        supply.check(self.state.revision)?;
+        if self.blocks != Blocks::Sound {
+            return Ok(Supplied { restored: 0, obstacle: Some(SupplyObstacle::Busy) });
+        }
+        let supplied = self.repairing(|store| {
+            let values = store.take_supplied_values(supply)?;
+            let keys = store.take_supplied_keys(supply, numbers)?;
+            Ok(Supplied { restored: values + keys.restored, ..keys })
+        });
+        self.retry_repairs(true);
+        supplied
+    }
+
+    /// Returns the number of restored values.
+    fn take_supplied_values(&mut self, supply: &Supply) -> Result<u64, StoreError> {
+        let mut restored = 0;
+        for change in &supply.versions {
+            let key = &change.kv.key;
+            let Some((_, _, own)) = self.head_of_damaged(Space::Current, key)? else { continue };
+            if own.position.main == change.kv.mod_revision {
+                let version = Version { position: own.position, ..version_of(change) };
+                restored += u64::from(self.restore_value(key, &version)?);
+            }
+        }
+        Ok(restored)
+    }
+
+    fn take_supplied_keys(&mut self, supply: &Supply, numbers: SubRevisions) -> Result<Supplied, StoreError> {
+        let mut by_original: BTreeMap<usize, Vec<Loss>> = BTreeMap::new();
+        for span in &supply.spans {
+            let gaps = self.overlay.gaps.of(Space::Current).map(|gap| gap.span.intersection(span));
+            for gap in gaps.filter(|gap| !gap.is_empty()) {
+                if self.overlay.tombstones.first_overlapping(&gap, 0).is_some() {
+                    return Ok(Supplied { restored: 0, obstacle: Some(SupplyObstacle::Busy) });
+                }
+                let loss = self.trace_loss(gap)?;
+                by_original.entry(loss.age).or_default().push(loss);
+            }
+        }
+        let restored_before = self.restored;
+        let mut obstacle = None;
+        for (age, mut losses) in by_original {
+            let original = self.original(age).unwrap_or_else(|| self.view());
+            let count = losses.len();
+            losses.retain(|loss| original.has_events_after(supply.revision, &loss.span));
+            let spans = Vec::from_iter(losses.iter().map(|loss| loss.span.clone()));
+            let later = original.fates_after(supply.revision, &spans)?;
+            if later.is_none() || losses.len() < count {
+                obstacle = Some(SupplyObstacle::UnknownChanges);
+            }
+            let Some(later) = later else { continue };
+            let mut fates = self.fates_in_copy(supply, &spans, numbers)?;
+            fates.extend(later);
+            for loss in &losses {
+                self.fill_gap(loss, &fates, &original)?;
+            }
+        }
+        Ok(Supplied { restored: self.restored - restored_before, obstacle })
+    }
+
+    /// Finds the original in which the keys of a gap were lost. Later ones have lacked them too.
+    fn trace_loss(&self, span: Span) -> Result<Loss, StoreError> {
+        let mut loss = Loss { deletions: self.deletions_within(&span)?, span, age: 0 };
+        while let Some(original) = self.original(loss.age)
+            && self.original(loss.age + 1).is_some()
+            && self.has_lost_nothing_since(&original, &loss)
+            && add_deletions(&original.snapshot.inner, &loss.span, &mut loss.deletions).is_ok()
+        {
+            loss.age += 1;
+        }
+        Ok(loss)
+    }
+
+    /// Whether an original has had the gap already, and its keys there are accounted for.
+    fn has_lost_nothing_since(&self, original: &View<K::Snapshot>, loss: &Loss) -> bool {
+        let is_accounted_for = |(key, head): (Bytes, Head)| {
+            self.overlay.newest(&key, false).is_ok_and(|newest| newest.is_some())
+                || Version::decode_current(head.bytes).is_ok_and(|it| loss.deletions.contains(&key, &it))
+        };
+        let Guarded { inner, gaps } = &original.snapshot;
+        let mut entries = inner.scan_heads(Space::Current, loss.span.clone(), Direction::Forward);
+        gaps.of(Space::Current).any(|gap| gap.span.covers(&loss.span))
+            && entries.all(|entry| entry.is_ok_and(is_accounted_for))
+    }
+
+    /// The versions that a supply has within `spans`, at their positions in this store.
+    fn fates_in_copy(
+        &self,
+        supply: &Supply,
+        spans: &[Span],
+        numbers: SubRevisions,
+    ) -> Result<BTreeMap<Bytes, Fate>, StoreError> {
+        let within = supply.versions.iter().filter(|it| place_in(spans, &it.kv.key).is_some());
+        let mut versions = BTreeMap::from_iter(within.map(|it| (it.kv.key.clone(), version_of(it))));
+        if numbers == SubRevisions::MayDiffer {
+            self.find_sub_revisions(&mut versions)?;
+        }
+        let fate = |version: Version| {
+            // The next put would point to a change at this position, which `Log` does not have.
+            let is_misplaced =
+                version.position.sub >= UNKNOWN_SUB_REVISION && !self.state.is_swept(version.position);
+            if is_misplaced { Fate::Unknown } else { Fate::Has(version) }
+        };
+        Ok(versions.into_iter().map(|(key, version)| (key, fate(version))).collect())
+    }
+
+    /// Corrects the positions of versions. Two versions must never share one, because history is
+    /// found by position. The first change of a revision has the same number everywhere.
+    fn find_sub_revisions(&self, versions: &mut BTreeMap<Bytes, Version>) -> Result<(), StoreError> {
+        let mut doubtful = BTreeSet::new();
+        for version in versions.values_mut().filter(|version| version.position.sub > 0) {
+            version.position.sub |= UNKNOWN_SUB_REVISION;
+            doubtful.insert(version.position.main);
+        }
+        for main in doubtful {
+            for entry in self.overlay.scan_heads(Space::Log, revisions(main, main + 1), Direction::Forward) {
+                let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
+                let version = versions.get_mut(&change.key).filter(|it| it.position.main == main);
+                if let Some(version) = version.filter(|_| !change.deleted) {
+                    version.position = change.position;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Restores the keys of a gap that were not deleted, and closes it around the unknown ones.
+    /// `fates` are as of the `original`.
+    fn fill_gap(
+        &mut self,
+        loss: &Loss,
+        fates: &BTreeMap<Bytes, Fate>,
+        original: &View<K::Snapshot>,
+    ) -> Result<(), StoreError> {
+        let mut versions = Vec::new();
+        let mut unknown = Vec::new();
+        for (key, fate) in
+            fates.range(loss.span.start.clone()..).take_while(|(key, _)| loss.span.contains(key))
+        {
+            match fate {
+                Fate::Has(version) => {
+                    let tombstone = original.tombstones.deletion(key, &version.encode_current());
+                    let is_deleted = tombstone.map_err(damaged(Space::Current))?.is_some()
+                        || loss.deletions.contains(key, version)
+                        || (version.lease != 0 && !self.has_lease(version.lease)?);
+                    if !is_deleted {
+                        let position = version.position;
+                        versions.push(CopiedChange {
+                            key: key.clone(),
+                            position,
+                            version: Some(version.clone()),
+                        });
+                    }
+                }
+                Fate::Unknown if self.overlay.newest(key, false)?.is_none() => unknown.push(span_of(key)),
+                Fate::Unknown | Fate::Deleted => {}
+            }
+        }
+        self.restore_keys(&loss.span, versions)?;
+        self.close_around(loss.span.clone(), &unknown);
+        Ok(())
+    }
+
+    /// Closes a gap but for some ascending keys. If they are too many, its end stays a gap.
+    fn close_around(&mut self, mut gap: Span, unknown: &[Span]) {
+        for key in unknown {
+            if !self.overlay.gaps.may_divide() {
+                return;
+            }
+            let known = before(gap.clone(), key, Direction::Forward);
+            if !known.is_empty() {
+                self.close_keys(&known);
+            }
+            gap = before(gap, key, Direction::Backward);
+        }
+        if !gap.is_empty() {
+            self.close_keys(&gap);
+        }
+    }
+}
+
+impl<S: Reader> View<S> {
+    /// Whether no key of a span was given up after a revision, which leaves no event.
+    fn has_events_after(&self, revision: Revision, span: &Span) -> bool {
+        revision >= self.state.revision
+            || self.check_unbroken(std::slice::from_ref(span), revision + 1).is_ok()
+    }
+
+    /// What the changes after a revision have made of the keys of `spans`. `None` if some of these
+    /// changes are compacted or lost, or if there are too many.
+    fn fates_after(
+        &self,
+        revision: Revision,
+        spans: &[Span],
+    ) -> Result<Option<BTreeMap<Bytes, Fate>>, StoreError> {
+        if revision >= self.state.revision || spans.is_empty() {
+            return Ok(Some(BTreeMap::new()));
+        }
+        let first = revision + 1;
+        if self.oldest_revision(&Span::ALL)? > first {
+            return Ok(None);
+        }
+        let later = revisions(first, self.state.revision + 1);
+        let mut last_changes = BTreeMap::new();
+        for (count, entry) in self.snapshot.scan_heads(Space::Log, later, Direction::Forward).enumerate() {
+            let Some(entry) = entry.ok().filter(|_| count < LATER_CHANGES_MAX) else { return Ok(None) };
+            let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            if place_in(spans, &change.key).is_some() {
+                last_changes.insert(change.key.clone(), change);
+            }
+        }
+        let fates = last_changes.into_iter().map(|(key, change)| Ok((key, self.fate_of(&change)?)));
+        fates.collect::<Result<_, _>>().map(Some)
+    }
+
+    fn fate_of(&self, change: &LoggedChange) -> Result<Fate, StoreError> {
+        if change.deleted {
+            return Ok(Fate::Deleted);
+        }
+        match written_version(&self.snapshot, change) {
+            Ok(version) => Ok(Fate::Has(version)),
+            Err(error) if error.is_damage() || is_missing(&error) => Ok(Fate::Unknown),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn span_of(key: &Bytes) -> Span {
+    Span { start: key.clone(), end: Some(successor(key)) }
+}
