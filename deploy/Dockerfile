@@ -1,7 +1,7 @@
 # docker build --tag synod:0.1.5 --file deploy/Dockerfile .
 # docker run --volume synod:/var/lib/synod --publish 127.0.0.1:2379:2379 synod:0.1.5 \
 #   serve --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://127.0.0.1:2379
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /synod
 COPY Cargo.toml Cargo.lock ./
 COPY lib lib

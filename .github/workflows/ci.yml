@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 240
     # The checks need Debian's packages, and root for network namespaces and disks of their own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v4
@@ -22,6 +22,9 @@ jobs:
           # The released versions are built from the history.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: rustup target add aarch64-unknown-linux-gnu aarch64-apple-darwin

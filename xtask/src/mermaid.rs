@@ -14,7 +14,7 @@ use clap::Args;
 use synod_test_cluster::command::{output, words};
 use synod_test_cluster::{Program, ServerKind, repository};
 
-const INSTALL: &str = "npm install --no-audit --no-fund --silent mermaid@11 jsdom@26";
+const INSTALL: &str = "npm install --no-audit --no-fund --silent mermaid@13 jsdom@31";
 
 /// Parses a file and prints the kind of diagram.
 const PARSE: &str = r#"import { readFileSync } from "node:fs";

@@ -237,8 +237,11 @@ impl Codec for Credentials {
 
     fn decode(bytes: &mut Bytes) -> Option<Credentials> {
         let (present, own, given): (_, _, u8) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
-        let peer_directory = Some(decode(bytes)?).filter(|_| given & 1 != 0);
-        let peer = Some(decode(bytes)?).filter(|_| given & 2 != 0);
+        // An absent field takes its room too.
+        let peer_directory = decode(bytes)?;
+        let peer = decode(bytes)?;
+        let peer_directory = (given & 1 != 0).then_some(peer_directory);
+        let peer = (given & 2 != 0).then_some(peer);
         Some(Credentials { present, own, peer_directory, peer })
     }
 }

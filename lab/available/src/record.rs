@@ -179,8 +179,9 @@ fn is_credible(vector: &VersionVector<Actor>) -> bool {
 }
 
 fn encode(value: &impl Serialize, room_bytes: usize) -> Bytes {
-    let bytes = postcard::to_extend(value, Vec::with_capacity(room_bytes));
-    bytes.expect("maps and bytes can always be encoded").into()
+    let mut bytes = Vec::with_capacity(room_bytes);
+    postcard::to_extend(value, &mut bytes).expect("maps and bytes can always be encoded");
+    bytes.into()
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ pub const ASSIGNMENTS: &[Assignment] = &[
 pub enum Language {
     /// Python 3.8 or later.
     Python,
-    /// JavaScript under Node.js 18 or later.
+    /// JavaScript under Node.js 26 or later.
     JavaScript,
 }
 

@@ -95,12 +95,11 @@ impl Hasher for Fingerprint {
 
     fn write(&mut self, bytes: &[u8]) {
         // Eight bytes at a time, because hashing records is most of the cost of a simulated step.
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            let word = u64::from_le_bytes(chunk.try_into().expect("a chunk of eight bytes"));
-            self.write_u64(word);
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.write_u64(u64::from_le_bytes(*word));
         }
-        for byte in chunks.remainder() {
+        for byte in rest {
             self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
     }

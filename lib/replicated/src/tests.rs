@@ -206,7 +206,7 @@ impl Subject for Users {
     }
 
     fn encode(&self, write: &member::Write, out: &mut Vec<u8>) {
-        out.extend(postcard::to_allocvec(write).unwrap());
+        out.extend(postcard::to_vec(write).unwrap());
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<member::Write, String> {

@@ -39,10 +39,12 @@ impl<M> Portable for M where
 }
 
 pub(crate) fn encode(value: &impl Serialize, prefix: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(value, prefix).expect("expected a value that postcard can encode")
+    let mut bytes = prefix;
+    postcard::to_extend(value, &mut bytes).expect("expected a value that postcard can encode");
+    bytes
 }
 
 /// Decodes a value that fills the bytes.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    postcard::take_from_bytes(bytes).ok().and_then(|(value, rest)| rest.is_empty().then_some(value))
+    postcard::from_bytes_exact(bytes).ok()
 }

@@ -22,12 +22,12 @@ pub struct Encoded(pub(crate) Vec<u8>);
 impl Encoded {
     /// Encodes a value.
     pub fn of<T: Serialize>(value: &T) -> Encoded {
-        Encoded(postcard::to_allocvec(value).expect("expected a value that postcard can encode"))
+        Encoded(postcard::to_vec(value).expect("expected a value that postcard can encode"))
     }
 
     /// Decodes a value that fills the bytes.
     pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
-        postcard::take_from_bytes(&self.0).ok().and_then(|(value, rest)| rest.is_empty().then_some(value))
+        postcard::from_bytes_exact(&self.0).ok()
     }
 
     /// The bytes.

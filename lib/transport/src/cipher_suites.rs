@@ -20,13 +20,19 @@ const ALIASES: [(&str, &str); 2] = [
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
 ];
 
+/// The algorithms of `ring` alone.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but it builds in seconds")]
+pub(crate) fn ring_provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// The cryptography of all TLS connections. It is not the process's default provider, which another
 /// crate may have set.
 pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = CryptoProvider {
         signature_verification_algorithms: verification_algorithms(),
         key_provider: &Keys,
-        ..ring::default_provider()
+        ..ring_provider()
     };
     if let Some(CipherSuites { chosen, .. }) = CHOSEN.get() {
         provider.cipher_suites.retain(|suite| chosen.contains(&suite.suite()));
@@ -50,7 +56,7 @@ impl CipherSuites {
     /// # Errors
     /// When a name is unknown, or none of the requested versions has a suite left.
     pub fn choose(names: &[String], has_tls12: bool, has_tls13: bool) -> Result<CipherSuites, String> {
-        let all = ring::default_provider().cipher_suites;
+        let all = ring_provider().cipher_suites;
         let mut wished = Vec::new();
         let mut left_out = Vec::new();
         for name in names {
@@ -116,7 +122,7 @@ mod tests {
     #[test]
     fn suites_are_chosen_by_gos_names() {
         let all = choose(&[], true, true).unwrap().0;
-        assert_eq!(all.len(), ring::default_provider().cipher_suites.len());
+        assert_eq!(all.len(), ring_provider().cipher_suites.len());
         let names = [
             "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
             "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305",

@@ -11,7 +11,7 @@ use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, SigningKey as EcdsaKey, VerifyingKey};
 use p521::pkcs8::DecodePrivateKey as _;
 use ring::digest;
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring as ring_provider};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::{
@@ -87,7 +87,7 @@ impl SignatureVerificationAlgorithm for Verification {
 /// The algorithms of `ring`, and those of this module.
 pub fn verification_algorithms() -> WebPkiSupportedAlgorithms {
     static ALL: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-        let known = ring_provider::default_provider().signature_verification_algorithms;
+        let known = crate::cipher_suites::ring_provider().signature_verification_algorithms;
         let mapping = known.mapping.iter().map(|&(scheme, algorithms)| match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => {
                 (scheme, &*[algorithms, &[&P521_SHA256]].concat().leak())

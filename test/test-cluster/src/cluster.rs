@@ -54,7 +54,7 @@ impl Place {
     pub fn on_loopback(count: usize) -> anyhow::Result<Vec<Self>> {
         let ports = free_ports(count * 2)?;
         let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        Ok(ports.chunks_exact(2).map(|pair| Self::at(address(pair[0]), address(pair[1]))).collect())
+        Ok(ports.as_chunks::<2>().0.iter().map(|pair| Self::at(address(pair[0]), address(pair[1]))).collect())
     }
 
     /// A place in this program's own network namespace.

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use synod_test_cluster::{Program, ServerKind, command, repository};
 
 /// The files that can check the static site. The others call the API of a server.
@@ -100,15 +100,16 @@ impl Picture {
 
 /// Installs npm's packages, and returns their folder.
 fn install_packages() -> anyhow::Result<PathBuf> {
-    command::install("node", "nodejs")?;
+    let npm = command::find("npm").context("npm is missing: install Node.js 26 or later")?;
     let folder = repository::target().join("browser");
     fs::create_dir_all(&folder)?;
     let packages = fs::read(repository::root().join("xtask/browser/package.json"))?;
     let stamp = folder.join("installed.json");
     if fs::read(&stamp).ok().as_ref() != Some(&packages) {
         fs::write(folder.join("package.json"), &packages)?;
-        let flags = ["install", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
-        command::run(Command::new(command::install("npm", "npm")?).args(flags).current_dir(&folder))?;
+        let flags =
+            ["install", "--engine-strict", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
+        command::run(Command::new(npm).args(flags).current_dir(&folder))?;
         fs::write(stamp, packages)?;
     }
     Ok(folder)

@@ -42,7 +42,7 @@ impl Bucket {
     pub fn open(bucket: &str, prefix: &str) -> Result<Bucket, Failure> {
         refuse_profiles(|name| env::var_os(name).is_some_and(|value| !value.is_empty()))?;
         // An error means that it is installed already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::CryptoProvider::clone(&synod_transport::provider()).install_default();
         let mut builder = AmazonS3Builder::from_env()
             .with_bucket_name(bucket)
             .with_retry(RetryConfig { retry_timeout: RETRY_FOR, ..RetryConfig::default() })

@@ -264,7 +264,7 @@ impl Entry {
         if let Some(request) = &request {
             accesses::visit(request, Response::Unknown, &mut |access| key = key.or(Some(&access.key[..])));
         }
-        let login = Some(&self.request).filter(|_| self.method == RpcMethod::Authenticate);
+        let login = (self.method == RpcMethod::Authenticate).then_some(&self.request);
         let user = accesses::decoded::<AuthenticateRequest>(login)
             .filter(|it| !it.name.is_empty())
             .map(|it| self.account.of_user(&it.name));

@@ -81,7 +81,7 @@ impl Kept {
             let fits = self.bytes + piece_bytes <= KEPT_BYTES_MAX && all + piece_bytes <= ALL_KEPT_BYTES_MAX;
             fits.then_some(all + piece_bytes)
         };
-        let is_kept = self.all.fetch_update(Ordering::Relaxed, Ordering::Relaxed, has_room).is_ok();
+        let is_kept = self.all.try_update(Ordering::Relaxed, Ordering::Relaxed, has_room).is_ok();
         if is_kept {
             self.bytes += piece_bytes;
             self.pieces.push_back(piece());

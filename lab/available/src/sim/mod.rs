@@ -285,11 +285,12 @@ impl Subject for Simulated {
     }
 
     fn encode(&self, write: &Write, out: &mut Vec<u8>) {
-        out.extend(postcard::to_allocvec(write).expect("a write can always be encoded"));
+        postcard::to_extend(write, out).expect("a write can always be encoded");
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<Write, String> {
-        postcard::from_bytes(bytes).map_err(|error| format!("expected a write, found: {error}"))
+        postcard::from_bytes(bytes)
+            .map_err(|error| format!("expected a write, found other bytes ({error:?})"))
     }
 
     fn codec(&self) -> Option<Codec<Store, Replica<MemoryKv>>> {
@@ -451,7 +452,7 @@ impl Subject for Simulated {
     }
 
     fn message_bytes(&self, message: &Message) -> usize {
-        postcard::experimental::serialized_size(message).expect("a message can always be encoded")
+        postcard::serialized_size(message).expect("a message can always be encoded")
     }
 
     fn message_kind(&self, message: &Message) -> &'static str {

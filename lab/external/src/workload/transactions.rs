@@ -66,7 +66,7 @@ impl Judge for Transactions {
         if let Outcome::Ok(reply) = outcome {
             let done: Vec<(String, Value, Value)> = call.field(reply, "txn", "a list of operations")?;
             let without_results =
-                done.iter().map(|(f, key, value)| json!([f, key, Some(value).filter(|_| f != "r")]));
+                done.iter().map(|(f, key, value)| json!([f, key, (f != "r").then_some(value)]));
             if without_results.collect::<Value>() != call.request["txn"] {
                 let clause = format!(
                     "got `{reply:?}`; expected {} with the results of its reads",

@@ -145,7 +145,7 @@ impl Sample {
         let value = self.quantile(share);
         let spread = Z95 * (share * (1.0 - share) / (self.values.len().max(1) as f64)).sqrt();
         let half = (self.quantile(share + spread) - self.quantile(share - spread)) / 2.0;
-        let half = Some(half).filter(|_| !self.is_cut_off_at(share + spread));
+        let half = (!self.is_cut_off_at(share + spread)).then_some(half);
         self.figure(name.into(), value, half, self.is_cut_off_at(share))
     }
 

@@ -142,7 +142,7 @@ impl Packet {
 
     /// The kiss code of an answer that has no time.
     pub fn kiss(&self) -> Option<&[u8; 4]> {
-        Some(&self.reference_id).filter(|_| self.is_answer && self.stratum == 0)
+        (self.is_answer && self.stratum == 0).then_some(&self.reference_id)
     }
 }
 

@@ -187,7 +187,7 @@ fn read_maps(mut cursor: Cursor<'_>, format: Format, count: &mut dyn FnMut()) ->
         regular.take(entry).is_some()
     };
     let is_regular = maps::read(&mut cursor, is_json, &mut pair)?;
-    if let Some(log) = Some(regular).filter(|_| is_regular).and_then(|regular| regular.finish(format)) {
+    if let Some(log) = is_regular.then_some(regular).and_then(|regular| regular.finish(format)) {
         return Ok(log);
     }
     cursor.rewind();

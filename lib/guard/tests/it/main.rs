@@ -441,11 +441,11 @@ fn late_and_repeated_greetings_change_nothing() {
 
 #[test]
 fn damaged_greetings_never_panic() {
-    let huge = postcard::to_allocvec(&u64::MAX).unwrap();
+    let huge = postcard::to_vec(&u64::MAX).unwrap();
     let mut tried = 0;
     for options in [unanimous(), taking_over()] {
         let [one, two, _] = group(&options);
-        let bytes = postcard::to_allocvec(&two.restart_often(2).guard.greeting(N1)).unwrap();
+        let bytes = postcard::to_vec(&two.restart_often(2).guard.greeting(N1)).unwrap();
         let parts = (0..=255).map(|byte| vec![byte]).chain([Vec::new(), huge.clone()]);
         for (part, at) in parts.flat_map(|part| (0..bytes.len()).map(move |at| (part.clone(), at))) {
             let Ok(greeting) = postcard::from_bytes(&[&bytes[..at], &part, &bytes[at + 1..]].concat()) else {

@@ -122,7 +122,7 @@ fn check_form(request: &Fields<'_>, body: &Fields<'_>) -> Result<()> {
 }
 
 fn open_request(bytes: &[u8]) -> Result<(u32, Fields<'_>)> {
-    let value = Some(Value(bytes)).filter(|_| bytes.len() <= MESSAGE_BYTES_MAX).ok_or(Malformed)?;
+    let value = (bytes.len() <= MESSAGE_BYTES_MAX).then_some(Value(bytes)).ok_or(Malformed)?;
     let inside = |kind| value.inside(application(kind)).map(|inner| (kind, inner));
     let (kind, request) = inside(AS_REQUEST).or_else(|_| inside(TGS_REQUEST))?;
     Ok((kind, request.fields()?))

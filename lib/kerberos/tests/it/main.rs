@@ -129,7 +129,7 @@ fn no_option_is_dropped_in_silence() {
         assert_eq!([first.flags & all, realm.ask(&first, "HTTP/a", all).unwrap().flags & all], [all; 2]);
         realm.now += 2 * HOUR;
         let renewed = realm.ask(&first, "krbtgt/R", all | Flags::RENEW).map(|it| (it.flags & all, it.end));
-        let expected = Some((all, NOON + hours.min(12) * HOUR)).filter(|_| hours > 0);
+        let expected = (hours > 0).then_some((all, NOON + hours.min(12) * HOUR));
         assert_eq!(renewed, expected.ok_or(NoTicket::Refused(Refusal::TicketExpired as i64)));
     }
 }

@@ -1,14 +1,17 @@
 //! A value as the tree of its fields: serde builds it, a visitor alters it, and postcard writes it.
 
 use alloc::vec::Vec;
+use core::convert::Infallible;
 use core::time::Duration;
 
 use bytes::Bytes;
-use postcard::{Error, Result};
 use serde::ser::{self, Serialize, SerializeTuple, Serializer};
 use synod_machine::NodeId;
 
 use super::{FRESH_NAMES, Fields, Visitor};
+
+type Error = postcard::SerializerError<Infallible, Infallible>;
+type Result<T> = core::result::Result<T, Error>;
 
 /// Declares the tree, with a leaf for each type whose own [`Fields`] visits it.
 macro_rules! tree {
@@ -58,7 +61,7 @@ impl Tree {
     }
 
     pub fn encode(&self) -> Result<Vec<u8>> {
-        postcard::to_allocvec(self)
+        postcard::to_vec(self)
     }
 }
 
@@ -82,7 +85,7 @@ fn without_length<S: Serializer>(parts: &[impl Serialize], to: S) -> core::resul
 }
 
 fn fixed(value: impl Serialize) -> Result<Tree> {
-    postcard::to_allocvec(&value).map(Tree::Fixed)
+    postcard::to_vec(&value).map(Tree::Fixed)
 }
 
 struct Builder;

@@ -27,7 +27,7 @@ fn value(number: u16) -> Value {
 }
 
 fn encoded<T: Serialize + DeserializeOwned>(value: &T) -> T {
-    let bytes = postcard::to_allocvec(value).unwrap();
+    let bytes = postcard::to_vec(value).unwrap();
     assert!(bytes.len() <= 8 << 20, "expected at most 8 MiB, found {} bytes", bytes.len());
     postcard::from_bytes(&bytes).unwrap()
 }
@@ -87,7 +87,7 @@ where
     fn call(&mut self, node: u64, command: M::Command) -> M::Reply {
         let request = self.cluster.command(NodeId(node), command);
         self.run(0);
-        let replies: Vec<_> = self.cluster.replies.drain(..).collect();
+        let replies: Vec<_> = std::mem::take(&mut self.cluster.replies);
         let [(_, from, id, reply)] = &replies[..] else { panic!("expected one reply, found {replies:?}") };
         assert_eq!((*from, *id), (NodeId(node), request));
         reply.clone()
@@ -245,7 +245,7 @@ fn chord_keeps_names_apart_that_share_a_position_and_moves_only_what_fits() {
 
 #[test]
 fn a_key_that_is_too_long_is_not_decoded() {
-    let bytes = postcard::to_allocvec(&value(0)).unwrap();
+    let bytes = postcard::to_vec(&value(0)).unwrap();
     assert!(postcard::from_bytes::<Value>(&bytes).is_ok() && postcard::from_bytes::<Key>(&bytes).is_err());
 }
 

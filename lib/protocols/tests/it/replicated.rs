@@ -211,7 +211,7 @@ fn transfers_a_large_state<L: Consensus>() {
 }
 
 fn fits(value: &impl Serialize) {
-    assert!(postcard::to_allocvec(value).unwrap().len() <= 8 << 20);
+    assert!(postcard::to_vec(value).unwrap().len() <= 8 << 20);
 }
 
 #[test]

@@ -59,11 +59,11 @@ impl Hasher for FastHasher {
 
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.fold(u64::from_le_bytes(chunk.try_into().expect("a chunk of eight bytes")));
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.fold(u64::from_le_bytes(*word));
         }
-        for byte in chunks.remainder() {
+        for byte in rest {
             self.small(u64::from(*byte), 8);
         }
     }

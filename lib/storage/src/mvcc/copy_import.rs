@@ -229,7 +229,7 @@ impl<K: Kv> Store<K> {
             overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
             return overlay.remove(Space::Current, key);
         };
-        let pointer = Some(pointer).filter(|_| version.version > 1);
+        let pointer = (version.version > 1).then_some(pointer);
         let put = LoggedChange::encode_put(&mut overlay.arena, pointer, &key, &version);
         overlay.put(Space::Current, put.current.0, put.current.1);
         overlay.put(Space::Log, put.logged.0, put.logged.1);

@@ -134,7 +134,8 @@ impl Decoder {
 
     pub fn span(&mut self, what: &'static str) -> Result<Span, DecodeError> {
         let (start, has_end) = (self.bytes(what)?, self.flag(what)?);
-        Ok(Span { start, end: Some(self.bytes(what)?).filter(|_| has_end) })
+        let end = self.bytes(what)?;
+        Ok(Span { start, end: has_end.then_some(end) })
     }
 }
 

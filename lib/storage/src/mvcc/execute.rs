@@ -332,7 +332,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             let kv = KeyValue { key, mod_revision: position.main, ..KeyValue::default() };
             events.push(Event { kind: EventKind::Delete, kv, prev_kv: Some(previous.clone()) });
         }
-        Ok(Some(previous).filter(|_| wanted))
+        Ok(wanted.then_some(previous))
     }
 
     /// The keys to delete, with their entries in `Current`.

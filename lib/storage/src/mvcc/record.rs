@@ -512,7 +512,7 @@ mod tests {
                         LoggedChange::encode_put(&mut Arena::default(), pointer, &key, &version);
                     prop_assert_eq!((log_key, &current_key[..]), (position.key(), &key[..]));
                     prop_assert_eq!(Version::decode_current(current.clone()), Ok(version.clone()));
-                    (change, Some(current).filter(|_| pointer.is_some()))
+                    (change, pointer.is_some().then_some(current))
                 }
             };
             let found = LoggedChange::decode((position.key(), value)).unwrap();

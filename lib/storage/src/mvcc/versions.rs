@@ -252,7 +252,7 @@ fn find_version<R: Reader>(
     let newest = decode_current(newest)?;
     if newest.position.main <= revision {
         let is_deleted = deletion.is_some_and(|deletion| deletion.main <= revision);
-        return Ok(Some(newest).filter(|_| !is_deleted));
+        return Ok((!is_deleted).then_some(newest));
     }
     if newest.create_revision > revision {
         return Ok(None);

@@ -141,7 +141,7 @@ pub fn correct_flipped_bits(bytes: &mut [u8], header: &SegmentHeader, continues_
         let Err(damage) = framer.decode(bytes, start.0) else { return };
         if let FrameDamage::Payload { start, end, .. } = damage
             && let Some(sectors) = bytes.get(start.next_multiple_of(SECTOR_BYTES)..end)
-            && sectors.chunks_exact(SECTOR_BYTES).any(|sector| sector.iter().all(|byte| *byte == 0))
+            && sectors.as_chunks::<SECTOR_BYTES>().0.contains(&[0; SECTOR_BYTES])
         {
             return;
         }

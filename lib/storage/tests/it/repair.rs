@@ -147,8 +147,8 @@ fn run<K: Kv>(
             log.push(operation(&mut random, peer.revision(), value_bytes));
             peer.hold_sweep(
                 "test",
-                Some(store.view().oldest_revision(&Span::ALL).unwrap_or(0) - 1)
-                    .filter(|_| !seed.is_multiple_of(4)),
+                (!seed.is_multiple_of(4))
+                    .then_some(store.view().oldest_revision(&Span::ALL).unwrap_or(0) - 1),
             );
             apply(&mut peer, &log[log.len() - 1]);
             peer.compact_step(random.below(20) as usize).unwrap();

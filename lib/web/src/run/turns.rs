@@ -69,7 +69,7 @@ pub(super) struct Simulations(AtomicUsize);
 impl Simulations {
     pub(super) fn begin(&self, is_wanted: impl Fn() -> bool) -> Result<Turn<impl Fn()>, Error> {
         let more = |count| (count < SIMULATIONS_MAX).then_some(count + 1);
-        wait(|| self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, more).is_ok(), is_wanted)?;
+        wait(|| self.0.try_update(Ordering::AcqRel, Ordering::Acquire, more).is_ok(), is_wanted)?;
         Ok(Turn(|| _ = self.0.fetch_sub(1, Ordering::AcqRel)))
     }
 }

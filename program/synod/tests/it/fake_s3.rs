@@ -80,7 +80,7 @@ impl FakeS3 {
 fn tls_config(machine: &Machine) -> Arc<ServerConfig> {
     let certificate = CertificateDer::from_pem_file(machine.path("member.crt")).expect("a certificate");
     let key = PrivateKeyDer::from_pem_file(machine.path("member.key")).expect("a key");
-    let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(synod_transport::provider());
     let builder = builder.with_safe_default_protocol_versions().expect("versions").with_no_client_auth();
     Arc::new(builder.with_single_cert(vec![certificate], key).expect("a pair"))
 }

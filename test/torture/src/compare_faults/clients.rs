@@ -114,7 +114,7 @@ impl Clients {
         let (requests, record) = (self.requests.clone(), self.record.clone());
         self.sources.spawn_local(async move {
             let mut ticks = interval(spacing);
-            for number in 0.. {
+            for number in 0..=u64::MAX {
                 ticks.tick().await;
                 let (request, record) = (request(number), record.clone());
                 requests.borrow_mut().spawn_local(async move {

@@ -83,7 +83,7 @@ impl Writers {
 
 impl Writer {
     async fn run(mut self) {
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             let in_each_shard = fresh_keys(number);
             let key = format!("{}/{}", in_each_shard[self.rng.index(in_each_shard.len())], self.machine);
             if !matches!(timeout(PUT_MAX, self.put(key)).await, Ok(Ok(()))) {

@@ -21,10 +21,12 @@ pub fn make(directory: &Path, hosts: &[String]) -> anyhow::Result<Arc<ClientConf
     }
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(directory.join("ca.crt"))?)?;
-    let mut config = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(
-        vec![CertificateDer::from_pem_file(directory.join("nobody.crt"))?],
-        PrivateKeyDer::from_pem_file(directory.join("nobody.key"))?,
-    )?;
+    let builder = ClientConfig::builder_with_provider(synod_transport::provider());
+    let mut config =
+        builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_client_auth_cert(
+            vec![CertificateDer::from_pem_file(directory.join("nobody.crt"))?],
+            PrivateKeyDer::from_pem_file(directory.join("nobody.key"))?,
+        )?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }

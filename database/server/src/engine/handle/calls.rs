@@ -156,7 +156,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
     ) {
         *keys += page.map_or(0, |page| page.kvs.len() as u64);
         if !page.is_ok_and(|page| page.next.is_some()) {
-            self.end_read(page.map(|_| (revision, Some(*keys).filter(|_| !request.count_only))));
+            self.end_read(page.map(|_| (revision, (!request.count_only).then_some(*keys))));
         }
     }
 

@@ -155,7 +155,7 @@ async fn a_large_list_is_read_from_other_members_at_one_revision() {
     }
     let mut writer = cluster.kv(1).await;
     let overwrite = tokio::spawn(async move {
-        for number in 0.. {
+        for number in 0..=usize::MAX {
             ok(writer.put(put("z", &"v".repeat(number % 100)))).await;
         }
     });

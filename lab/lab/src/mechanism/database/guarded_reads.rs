@@ -117,7 +117,7 @@ pub struct UserRead<'r> {
 pub fn judge(from: NodeId, read: &UserRead<'_>, reply: &Reply, oracle: &Oracle) -> Result<(), Violation> {
     let UserRead { caller, query, since, is_passed_on } = *read;
     let (expected, revision) = match reply {
-        Reply::Read { revision, .. } => (Ok(()), Some(*revision).filter(|_| !is_passed_on)),
+        Reply::Read { revision, .. } => (Ok(()), (!is_passed_on).then_some(*revision)),
         Reply::Denied(error) => (Err(*error), None),
         _ => return Ok(()),
     };

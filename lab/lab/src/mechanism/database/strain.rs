@@ -107,7 +107,8 @@ impl Strain {
     pub fn of(plan: &Plan) -> Option<Strain> {
         let burden = BURDENS.into_iter().find(|it| Layout::of(plan) == Some(it.layout()))?;
         let mut strained = plan.clone();
-        let victim = Some(Strain::shape(&mut strained, burden)).filter(|_| burden == Burden::Loss);
+        let victim = Strain::shape(&mut strained, burden);
+        let victim = (burden == Burden::Loss).then_some(victim);
         let mut draw = Stream::named(plan.workload, "strain");
         let mut member = |id| match burden {
             Burden::Flood => (Duration::from_millis(if id == 1 { 0 } else { draw.between(5, 9) }), 0),

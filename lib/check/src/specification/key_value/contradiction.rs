@@ -158,7 +158,7 @@ impl<'a> Response<'a> {
                 let is_complete = !count_only && (*limit == 0 || (pairs.len() as u64) < *limit);
                 let (old, own): (Vec<&Pair>, Vec<&Pair>) =
                     pairs.iter().partition(|pair| is_whole || pair.mod_revision < now);
-                let complete = Some(span).filter(|_| is_complete && is_whole);
+                let complete = (is_complete && is_whole).then_some(span);
                 let seen_at = if is_whole { now } else { before };
                 self.sights.push(Sight { revision: seen_at, pairs: old, complete, ..Sight::default() });
                 self.sights.push(Sight { revision: now, pairs: own, ..Sight::default() });
@@ -167,7 +167,7 @@ impl<'a> Response<'a> {
                 self.sights.push(Sight { revision: before, pairs: vec![pair], ..Sight::default() });
             }
             (Request::Delete { span, return_previous: true }, Reply::Delete { previous, deleted }) => {
-                let complete = Some(span).filter(|_| *deleted == previous.len() as u64);
+                let complete = (*deleted == previous.len() as u64).then_some(span);
                 let seen_at = if *deleted > 0 { before } else { now };
                 let pairs = previous.iter().collect();
                 // A transaction may delete a key that it put itself.

@@ -87,12 +87,12 @@ impl Session {
     }
 
     pub fn take<C: Serialize + DeserializeOwned>(&mut self, id: RequestId, command: &C) -> Result<(), Error> {
-        let bytes = postcard::to_allocvec(command).map_err(|_| Error::NotEncodable)?;
+        let bytes = postcard::to_vec(command).map_err(|_| Error::NotEncodable)?;
         if bytes.len() > COMMAND_BYTES_MAX {
             return Err(Error::TooLarge(bytes.len()));
         }
         // Once it is in the log, a command that cannot be decoded would stop every node.
-        if !matches!(postcard::take_from_bytes::<C>(&bytes), Ok((_, []))) {
+        if postcard::from_bytes_exact::<C>(&bytes).is_err() {
             return Err(Error::NotEncodable);
         }
         if self.bytes + WAITING_BYTES + bytes.len() > WAITING_BYTES_MAX {
@@ -121,8 +121,8 @@ impl Session {
             commands.push(command);
         }
         let header = (self.origin, self.id, self.first + self.open.len() as u64, commands.len());
-        let mut batch =
-            postcard::to_extend(&header, Vec::with_capacity(weight)).expect("numbers can be encoded");
+        let mut batch = Vec::with_capacity(weight);
+        postcard::to_extend(&header, &mut batch).expect("numbers can be encoded");
         commands.iter().for_each(|(_, bytes)| batch.extend_from_slice(bytes));
         let requests = commands.into_iter().map(|(id, _)| id).collect();
         self.open.push_back(Open { batch: batch.into(), requests, weight });

@@ -85,9 +85,7 @@ impl Snapshot {
     }
 
     fn decode<S: StateMachine>(&self) -> Option<Replica<S>> {
-        postcard::take_from_bytes(&self.bytes)
-            .ok()
-            .and_then(|(replica, rest)| rest.is_empty().then_some(replica))
+        postcard::from_bytes_exact(&self.bytes).ok()
     }
 }
 
@@ -147,7 +145,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     /// Saves the state. Returns whether the log may be cut.
     pub(super) fn take_snapshot(&mut self, fx: &mut Fx<'_, L, S>) -> bool {
         self.snapshots.logged_bytes = 0;
-        let encoded = postcard::to_allocvec(&self.replica).ok();
+        let encoded = postcard::to_vec(&self.replica).ok();
         let snapshot = encoded.map(|bytes| Snapshot { id: fx.entropy(), bytes: bytes.into() });
         // Whether postcard can read what it wrote depends on the value, and a restart is too late
         // to find out.

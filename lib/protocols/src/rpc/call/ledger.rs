@@ -71,8 +71,9 @@ impl Service for Ledger {
 
     fn restore(&mut self, saved: &Bytes) {
         let values = unmarshal(saved).expect("a ledger restores only its own output");
-        self.postings = values
-            .chunks_exact(2)
+        let (pairs, _) = values.as_chunks::<2>();
+        self.postings = pairs
+            .iter()
             .filter_map(|pair| match pair {
                 [Value::Integer(number), Value::Integer(count)] => Some((*number, count.unsigned_abs())),
                 _ => None,

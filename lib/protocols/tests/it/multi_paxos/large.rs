@@ -18,7 +18,7 @@ fn start(nodes: &mut Nodes, me: NodeId) {
 }
 
 fn fits(value: &impl serde::Serialize) {
-    let bytes = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).unwrap();
+    let bytes = postcard::serialized_size(value).unwrap();
     assert!(bytes <= 8 << 20, "expected at most 8 MiB, found {bytes} bytes");
 }
 

@@ -321,7 +321,7 @@ impl Generation {
         })?;
         // A compaction may have determined the size meanwhile.
         let grown = |live: u64| (live != UNKNOWN).then(|| live.saturating_add_signed(growth));
-        let _ = self.live_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown);
+        let _ = self.live_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, grown);
         Ok(())
     }
 

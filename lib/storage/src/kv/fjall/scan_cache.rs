@@ -189,7 +189,7 @@ where
                 let tables = (self.read)(Span { start: start.clone(), end: end.clone() });
                 let pages = Arc::clone(&self.pages);
                 let new_page = NewPage { pages, start, read: Vec::new(), end: None };
-                Source::Tables(tables, Some(new_page).filter(|_| self.cacheable > 0 && !is_full), end)
+                Source::Tables(tables, (self.cacheable > 0 && !is_full).then_some(new_page), end)
             }
         };
     }

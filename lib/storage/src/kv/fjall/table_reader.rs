@@ -343,7 +343,7 @@ impl TableReader {
         let index = IndexBlock::new(self.read_block(self.table.regions.tli, BlockType::Index)?);
         let one_more = |files| (files < limits.table_files).then_some(files + 1);
         let mut file = None;
-        if self.shared.pinned_files.fetch_update(Relaxed, Relaxed, one_more).is_ok() {
+        if self.shared.pinned_files.try_update(Relaxed, Relaxed, one_more).is_ok() {
             file = Some(Mutex::new(self.shared.files.access_for_table(&self.global_id())));
             self.shared.files.remove_for_table(&self.global_id());
         }

@@ -79,7 +79,7 @@ fn check_past(fixture: &Fixture, at: &[Option<KeyValue>]) {
     }
     for event in fixture.history(from).unwrap().iter().filter(|event| event.kv.key == "a") {
         let main = event.kv.mod_revision as usize;
-        assert_eq!(Some(&event.kv).filter(|_| event.kind == EventKind::Put), at[main].as_ref());
+        assert_eq!((event.kind == EventKind::Put).then_some(&event.kv), at[main].as_ref());
         let has_previous = main as Revision > fixture.store.compacted();
         assert_eq!(event.prev_kv, at[main - 1].clone().filter(|_| has_previous), "before {main}");
     }

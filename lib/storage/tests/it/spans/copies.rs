@@ -57,7 +57,7 @@ fn a_copy_outlasts_compactions_only_if_the_source_holds_its_sweep() {
         while let Some(at) =
             cursor.as_ref().ok().filter(|at| at.complete_up_to() != Some(pair.receiver.revision()))
         {
-            pair.source.hold_sweep("copy", Some(at.oldest_needed()).filter(|_| holds));
+            pair.source.hold_sweep("copy", holds.then_some(at.oldest_needed()));
             pair.apply(&Operation::Put(put("099", "changed")));
             pair.compact();
             assert_eq!(pair.source.is_sweep_held(), holds);

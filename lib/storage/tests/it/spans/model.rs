@@ -229,7 +229,7 @@ impl<K: Kv> World<K> {
             30..=41 => _ = member.store.compact_step(size).unwrap(),
             42..=44 => {
                 let hold = member.store.compacted() - random.below(8) as Revision;
-                member.store.hold_sweep("test", Some(hold).filter(|_| !random.one_in(3)));
+                member.store.hold_sweep("test", (!random.one_in(3)).then_some(hold));
             }
             45..=49 if me > 0 && !matches!(member.holdings[at], Holding::Clearing(_)) => {
                 member.set(at, Holding::Clearing(ClearCursor::default()));

@@ -122,7 +122,8 @@ static ABOUT: About = About {
     weaknesses: explained![
         /// The procedure reads its argument from the shared A-stack. The client overwrites it
         /// between the check and the use.
-        Weakness::known("mutable-arguments", PAPER, &["stable arguments"]).settings(&[("immutable", "false")]),
+        Weakness::known("mutable-arguments", PAPER, &["stable arguments"])
+            .settings(&[("immutable", "false")]),
         /// The server runs on the client's thread and never returns it. The kernel cannot take it
         /// back.
         Weakness::known("captured-thread", PAPER, &["liveness"]).settings(&[("captures", "true")]),
