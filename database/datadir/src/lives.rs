@@ -121,6 +121,7 @@ impl LivesRecord {
         self.guard.incarnations.encode(&mut bytes);
         self.stopped_at.encode(&mut bytes);
         (self.log, self.guard.condition).encode(&mut bytes);
+        encode_durable(self.log, &mut bytes);
         let text = STANDARD.encode(bytes);
         [COPY_FILE, FILE].into_iter().try_for_each(|name| checked_file::write(directory, name, &text))
     }
@@ -136,6 +137,7 @@ impl LivesRecord {
         if !bytes.is_empty() {
             (log, guard.condition) = Codec::decode(&mut bytes)?;
         }
+        let log = with_durable(log, &mut bytes);
         Some(LivesRecord { guard, committed, stopped_at, log, is_restored, is_upgraded })
     }
 
@@ -152,6 +154,7 @@ impl LivesRecord {
         self.committed.encode(&mut bytes);
         self.guard.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
         (NO_PEER, self.log).encode(&mut bytes);
+        encode_durable(self.log, &mut bytes);
         bytes
     }
 
@@ -162,7 +165,8 @@ impl LivesRecord {
         while let Some(peer) = NodeId::decode(&mut bytes).filter(|peer| *peer != NO_PEER) {
             self.guard.lives.advance(peer, Sighting::decode(&mut bytes)?);
         }
-        self.note_log(Codec::decode(&mut bytes)?);
+        let note = Codec::decode(&mut bytes)?;
+        self.note_log(with_durable(note, &mut bytes));
         Some(())
     }
 }
@@ -250,6 +254,18 @@ impl LivesFile {
     }
 }
 
+/// Ends a file with [`LogNote::durable`], where older versions ignore it.
+fn encode_durable(note: Option<LogNote>, bytes: &mut Vec<u8>) {
+    note.unwrap_or_default().durable.encode(bytes);
+}
+
+/// Completes a note from the end of its file. Older versions have written nothing there.
+fn with_durable(note: Option<LogNote>, rest: &mut Bytes) -> Option<LogNote> {
+    let mut note = note?;
+    note.durable = EntryId::decode(rest).unwrap_or_default();
+    Some(note)
+}
+
 /// The content of the file, or of its copy if it is damaged or missing.
 fn read_sound(directory: &Path) -> Result<Option<String>, StartError> {
     for path in [FILE, COPY_FILE].map(|name| directory.join(name)) {
@@ -303,8 +319,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (file, mut note) = (begin(directory.path(), LivesRecord::new(7)), LogNote::default());
         note.records = 5;
+        note.durable = COMMITTED;
         file.record().note_log(Some(note));
         file.save_recent().unwrap();
+        assert_eq!(LivesRecord::read(directory.path(), 7).unwrap().log, Some(note));
+        file.save().unwrap();
         assert_eq!(LivesRecord::read(directory.path(), 7).unwrap().log, Some(note));
         // An older version begins a life, and writes only the fields that it knows.
         let mut older = Lives::new(7);

@@ -11,17 +11,18 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use synod_machine::NodeId;
 use synod_raft::{self as raft, Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 use synod_storage::mvcc::StoreError;
 
-use crate::codec::{record, unknown_version};
+use crate::codec::{Codec, decode, unknown_version};
 use crate::metadata::{META_HELD, META_POINT, decode_point};
 use crate::node::{Node, Write};
 use crate::remnant::Remnant;
 
-/// How far a log has reached. All but `records` may include writes that were not durable yet.
+/// How far a log has reached. All but `records` and `durable` may include writes that were not
+/// durable yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogNote {
@@ -32,9 +33,31 @@ pub struct LogNote {
     boot: u64,
     /// The last entry.
     last: EntryId,
+    /// The last durable entry after the base, or the default if none is known. The binary form of
+    /// a note was released without it, so a driver stores it separately.
+    pub durable: EntryId,
 }
 
-record!(LogNote { records, term, vote, boot, last });
+impl Codec for LogNote {
+    fn encode(&self, out: &mut impl BufMut) {
+        self.records.encode(out);
+        self.term.encode(out);
+        self.vote.encode(out);
+        self.boot.encode(out);
+        self.last.encode(out);
+    }
+
+    fn decode(bytes: &mut Bytes) -> Option<LogNote> {
+        Some(LogNote {
+            records: decode(bytes)?,
+            term: decode(bytes)?,
+            vote: decode(bytes)?,
+            boot: decode(bytes)?,
+            last: decode(bytes)?,
+            durable: EntryId::default(),
+        })
+    }
+}
 
 /// What a start has found in the log.
 #[derive(Clone, Debug, Default)]
@@ -108,7 +131,20 @@ impl LogNote {
     /// The note of a node that has started, and has been told that this many `records` are durable.
     pub fn of(node: &Node, records: u64) -> LogNote {
         let raft = node.raft();
-        LogNote { records, term: raft.term(), vote: raft.vote(), boot: node.boot(), last: raft.log().last() }
+        let log = raft.log();
+        // The base counts as durable before its own write is.
+        let durable = match log.term(log.durable()) {
+            Some(term) if log.durable() > log.base().index => EntryId { term, index: log.durable() },
+            _ => EntryId::default(),
+        };
+        LogNote {
+            records,
+            term: raft.term(),
+            vote: raft.vote(),
+            boot: node.boot(),
+            last: log.last(),
+            durable,
+        }
     }
 }
 
@@ -172,6 +208,7 @@ impl LogEvidence {
         let has_end = found.records == Some(after);
         if let ([run], true, false) = (&runs[..], has_end, found.is_damaged)
             && run.is_whole_log(self.applied.index)
+            && !self.note.is_some_and(|note| run.lacks(note.durable))
         {
             return LogVerdict::Sound;
         }
@@ -297,6 +334,12 @@ impl<'a> Run<'a> {
         self.base.filter(|base| self.entries.first().is_none_or(|first| first.index == base.index.next()))
     }
 
+    /// Whether it has only a base, and that lies before an entry that was `durable`. The records
+    /// that follow a compaction look like a whole log, although earlier ones have its entries.
+    fn lacks(&self, durable: EntryId) -> bool {
+        !self.sets_end && self.base.is_some_and(|base| base.last_included() < durable)
+    }
+
     /// Whether no records are missing before it. A node forgets none until it has written its
     /// base, its vote and its boot number again.
     fn is_whole_log(&self, applied: Index) -> bool {
@@ -338,7 +381,7 @@ mod tests {
 
     fn evidence(applied: u64) -> LogEvidence {
         let last = point(5).last_included();
-        let note = LogNote { records: 8, term: Term(1), vote: Some(ME), boot: 1, last };
+        let note = LogNote { records: 8, term: Term(1), vote: Some(ME), boot: 1, last, durable: last };
         let empty = LogEvidence::of_store(|_| Ok::<_, StoreError>(None), point(0).configuration).unwrap();
         LogEvidence { note: Some(note), applied: point(applied), ..empty }
     }
@@ -397,6 +440,25 @@ mod tests {
         log.push(9, Write::Raft(raft::Write::Base(point(2))));
         let LogVerdict::Whole(log) = evidence(5).judge(&log) else { panic!("the store has all entries") };
         assert_eq!(log.writes, log_after(5, 5));
+    }
+
+    // Guarantee (recovery): A missing oldest segment is noticed also if no entry has followed it.
+    #[test]
+    fn the_records_of_a_compaction_do_not_pass_for_the_whole_log() {
+        let compacted_to = |base| {
+            let mut log = FoundLog { records: Some(11), ..FoundLog::default() };
+            log.push(9, Write::Raft(raft::Write::Base(point(base))));
+            log.push(10, Write::Raft(raft::Write::Vote { term: Term(1), vote: Some(ME) }));
+            log.push(11, Write::Boot { number: 1 });
+            log
+        };
+        assert!(matches!(evidence(4).judge(&compacted_to(2)), LogVerdict::Lost(_)));
+        assert!(matches!(evidence(5).judge(&compacted_to(2)), LogVerdict::Whole(_)));
+        assert_eq!(evidence(5).judge(&compacted_to(5)), LogVerdict::Sound);
+        // A crash may take an entry that was not durable yet.
+        let mut torn = evidence(4);
+        torn.note.as_mut().unwrap().durable = point(4).last_included();
+        assert_eq!(torn.judge(&compacted_to(4)), LogVerdict::Sound);
     }
 
     #[test]

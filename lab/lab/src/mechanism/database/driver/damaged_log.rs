@@ -40,7 +40,13 @@ impl Driver {
         let mut evidence = LogEvidence::of_store(|name| store.meta(name), self.founders()).expect(IN_MEMORY);
         (evidence.note, evidence.committed) = (self.directories[&me].log, self.directories[&me].committed);
         let is_shorter = found.records.zip(present).is_some_and(|(records, note)| records < note.records);
-        if is_shorter {
+        let passes_for_sound = log.damage().is_some() && evidence.judge(&found) == LogVerdict::Sound;
+        let lacks_unnoted_entries = passes_for_sound && {
+            let mut informed = evidence.clone();
+            informed.note = present;
+            informed.judge(&found) != LogVerdict::Sound
+        };
+        if is_shorter || lacks_unnoted_entries {
             // Nobody can notice the loss of records that were never noted.
             evidence.note = present.filter(|_| self.flaw != Some(DriverFlaw::IgnoresShorterLog));
             self.directory(me).loss = Some(Loss::Unnoticed);
