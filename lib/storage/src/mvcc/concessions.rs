@@ -13,7 +13,7 @@ use super::{
     record::{Position, milestone_span, split_lease_key},
     versions::newest_without_value,
 };
-use crate::kv::{Blocks, Direction, Kv, Reader, Space, Span};
+use crate::kv::{Blocks, Direction, Kv, Reader, Space, Span, successor};
 
 impl<K> Overlay<K> {
     /// Notes that the present operation changes the keys of a span, although some may be missing.
@@ -93,7 +93,8 @@ impl<K: Kv> Store<K> {
             self.repair.recheck_values();
         }
         self.break_history(&passed, revision);
-        for span in deleted.iter().filter(|span| !span.is_empty()) {
+        let replaced = Vec::from_iter(passed.iter().filter(|span| self.is_replaced_key(span)));
+        for span in deleted.iter().chain(replaced).filter(|span| !span.is_empty()) {
             if self.overlay.gaps.check(Space::Current, span).is_err() {
                 self.overlay.gaps.close(Space::Current, span);
                 if tolerance >= Tolerance::LastCopy {
@@ -104,6 +105,18 @@ impl<K: Kv> Store<K> {
         self.detach_given_up(&passed);
         let explain = |error| format!("the change is done, but its answer is not known: {error}");
         incomplete.map(|error| StoreError::Engine(explain(error)))
+    }
+
+    /// Whether a span is a whole gap of a single key, and that key has been put again.
+    fn is_replaced_key(&mut self, span: &Span) -> bool {
+        if span.end != Some(successor(&span.start)) {
+            return false;
+        }
+        if !self.overlay.gaps.of(Space::Current).any(|gap| gap.span == *span) {
+            return false;
+        }
+        let newest = self.overlay.without_guesses(|overlay| overlay.newest(&span.start, false));
+        matches!(newest, Ok(Some(_)))
     }
 
     /// Records a break for each gap that was passed. Single keys would make the list too long.

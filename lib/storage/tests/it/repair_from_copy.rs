@@ -186,6 +186,20 @@ fn a_snapshot_lacks_only_history_after_a_lost_key_was_deleted() {
     assert_eq!(saved.view().range(&reading(KeyRange::all())).unwrap().count, 1);
 }
 
+// Guarantee (damage): A put ends the loss of a single key, but not that of a range.
+#[test]
+fn a_put_closes_only_a_gap_of_its_own_key() {
+    let mut store = open(MemoryKv::new());
+    apply(&mut store, &puts(&["lost", "range", "range2", "sound"]));
+    lose(&mut store, "lost", "lost\0");
+    lose(&mut store, "range", "range3");
+    apply_alone(&mut store, &puts(&["lost", "range"]));
+    let left = Vec::from_iter(store.lost_keys(&Bytes::new()).into_iter().map(|span| span.start));
+    assert_eq!(left, ["range"]);
+    let before_range = KeyRange::prefix("l");
+    assert_eq!(store.view().range(&reading(before_range)).unwrap().count, 1);
+}
+
 #[test]
 fn further_damage_elsewhere_does_not_hide_what_became_of_the_keys() {
     let [mut store, mut copy] = [(); 2].map(|()| open(MemoryKv::new()));
