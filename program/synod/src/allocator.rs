@@ -1,4 +1,4 @@
-//! The program's allocator, and its one setting.
+//! The program's allocator, and its settings.
 
 use std::ffi::c_long;
 
@@ -25,5 +25,17 @@ pub fn shorten_purge_delay() {
         if mi_option_get(mi_option_purge_delay) == STOCK_PURGE_DELAY_MS {
             mi_option_set_default(mi_option_purge_delay, PURGE_DELAY_MS);
         }
+    }
+}
+
+/// Allows transparent huge pages again, unless `MIMALLOC_ALLOW_THP` is set.
+///
+/// mimalloc is built not to ask for them, and then also forbids them to the whole process. But the
+/// log's buffers need them, and the command under `synod lock` would inherit the ban.
+pub fn allow_huge_pages_elsewhere() {
+    #[cfg(target_os = "linux")]
+    if std::env::var_os("MIMALLOC_ALLOW_THP").is_none() {
+        // Without huge pages, writes are only slower.
+        let _ = rustix::thread::disable_transparent_huge_pages(false);
     }
 }

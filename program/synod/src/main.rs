@@ -13,6 +13,7 @@ use synod_cli_support::{log, note};
 
 fn main() -> ExitCode {
     allocator::shorten_purge_delay();
+    allocator::allow_huge_pages_elsewhere();
     let command_line = match command_line::parse(std::env::args_os(), |name| std::env::var_os(name)) {
         Ok(command_line) => command_line,
         Err(refusal) => return refusal.print().into(),

@@ -28,14 +28,22 @@ fn a_new_project_brings_its_libraries() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("mine/synod/lib/storage"), "{output:?}");
 }
 
-/// `src/allocator.rs` finds its option by number and default, which a new mimalloc may change.
+/// `src/allocator.rs` expects this default, which a new mimalloc may change.
 #[test]
-fn the_allocator_has_its_purge_delay_where_the_program_sets_it() {
+fn the_allocator_has_the_purge_delay_that_the_program_replaces() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_synod"));
     let output = program.arg("--version").env_clear().env("MIMALLOC_VERBOSE", "1").output().unwrap();
     let report = String::from_utf8_lossy(&output.stderr);
-    let option = report.lines().filter(|line| line.starts_with("option ")).nth(15);
-    assert_eq!(option.map(str::trim), Some("option 'purge_delay': 1000"), "{report}");
+    assert!(report.lines().any(|line| line.trim() == "option 'purge_delay': 1000"), "{report}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_command_under_a_lock_may_use_huge_pages() {
+    let machine = Machine::new();
+    let _member = machine.serve("", "");
+    let status = machine.ok("synod lock name -- cat /proc/self/status");
+    assert!(status.contains("Pid:") && !status.contains("THP_enabled:\t0"), "{status}");
 }
 
 // Guarantee (configuration): An invalid command line gives the exit code 64.
