@@ -152,6 +152,10 @@ fn verify(
     let mut founding = show_time(&what, || unpack(archive, snapshot, scratch.path()))?;
     let is_within = |hash: &&Hash| (snapshot.to.revision..=until).contains(&hash.revision);
     let mut hashes = VecDeque::from_iter(line.hashes.iter().filter(is_within));
+    if line.lacks_of(snapshot).is_some() {
+        // A member that was repaired since has hashed the keys that this snapshot lacks.
+        hashes.clear();
+    }
     let visit = &mut |store: &mut Repetition<'_, FjallKv>| {
         let (revision, _) = store.position();
         while let Some(expected) = hashes.pop_front_if(|hash| hash.revision <= revision) {

@@ -37,5 +37,8 @@ pub struct PassResponse {
     /// The damage that is not repaired, and the reason if the pass could not read everything.
     #[prost(string, repeated, tag = "6")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The one among `problems` that describes damaged keys or history, if there is one.
+    #[prost(string, tag = "7")]
+    pub store_damage: ::prost::alloc::string::String,
 }
 pub use crate::rpcs::{scrub_client, scrub_server};

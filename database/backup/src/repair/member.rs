@@ -47,6 +47,8 @@ pub struct Repaired {
     pub restored: u64,
     /// Whether it was too old for some range of lost keys.
     pub is_too_old: bool,
+    /// See [`Damage::other_problems`]; `None` if no scrub has followed.
+    pub other_problems: Option<Vec<String>>,
 }
 
 impl Member {
@@ -62,10 +64,16 @@ impl Member {
 
     /// Has the member read all its files, so that it knows all its damage.
     pub fn find_damage(&self) -> Result<Damage, Failure> {
+        self.scrub(false)
+    }
+
+    fn scrub(&self, is_repaired: bool) -> Result<Damage, Failure> {
         let pass = block_on(scrub::scrub("the member", &self.client))?;
         let mut damage = self.damage()?;
-        if damage.lost.is_empty() && !damage.has_lost_history {
-            damage.other_problems = pass.problems;
+        damage.other_problems = pass.problems;
+        // Just after a repair, the member may still describe the damage that is gone.
+        if is_repaired || !damage.lost.is_empty() || damage.has_lost_history {
+            damage.other_problems.retain(|problem| *problem != pass.store_damage);
         }
         Ok(damage)
     }
@@ -90,8 +98,13 @@ impl Member {
         for _ in 0..ROUNDS_MAX {
             let before = repaired.restored;
             self.supply_once(copy, view, revision, &mut repaired)?;
+            if repaired.restored == before {
+                break;
+            }
             // The member records a limited number of damaged values, so a scrub may find more.
-            if repaired.restored == before || self.find_damage()?.lost.is_empty() {
+            let damage = self.scrub(true)?;
+            repaired.other_problems = Some(damage.other_problems);
+            if damage.lost.is_empty() {
                 break;
             }
         }

@@ -12,8 +12,9 @@ use synod_client::Client;
 use synod_client::moment::Moment;
 use synod_ctl::Context;
 use synod_database::outside_copy::OutsideCopy;
+use synod_storage::mvcc::Revision;
 
-use self::member::{Member, Repaired};
+use self::member::{Damage, Member, Repaired};
 use self::report::Report;
 use crate::output::print;
 use crate::restore::Restore;
@@ -39,8 +40,11 @@ pub struct Arguments {
     #[arg(long, value_name = "TARGET")]
     from_backup: Option<PathBuf>,
     /// Take the keys from the standby with these client URLs. It gets the same credentials
-    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["identity", "line"])]
+    #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["identity", "line", "to"])]
     from_standby: Vec<String>,
+    /// Read the backup only up to this revision, because a later part of it is damaged or missing
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(Revision).range(1..))]
+    to: Option<Revision>,
     /// Where to unpack the copy. Nothing stays there
     #[arg(long, value_name = "DIR", default_value = ".")]
     directory: PathBuf,
@@ -54,7 +58,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let member = Member::new(context.client()?);
     // A wrong copy is refused before the scrub, which may take long.
     let copy = match &arguments.from_backup {
-        Some(target) => Chosen::Backup(Box::new(plan(target, &arguments.selection, &member)?)),
+        Some(target) => Chosen::Backup(Box::new(plan(target, arguments, &member)?)),
         None => Chosen::Standby(Client::with_endpoints(&context.client_options()?, &arguments.from_standby)?),
     };
     member.check(None)?;
@@ -62,7 +66,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let mut damage = member.find_damage()?;
     if !damage.lost.is_empty() {
         repaired = copy.repair(&member, &arguments.directory)?;
-        damage = member.damage()?;
+        let other_problems = repaired.other_problems.take().unwrap_or(damage.other_problems);
+        damage = Damage { other_problems, ..member.damage()? };
     }
     let report = Report { repaired, damage };
     let text = if wants_json { report.json().to_string() } else { report.text() };
@@ -80,7 +85,9 @@ impl Chosen {
         match self {
             Chosen::Backup(mut restore) => {
                 let copy = copy_of(&restore);
-                restore.rehearse(directory, |store| member.repair(copy, &store.view()))
+                // The advice is only for the failures of the backup, not for those of the member.
+                let rehearsed = restore.rehearse(directory, |store| Ok(member.repair(copy, &store.view())));
+                rehearsed.map_err(with_advice)?
             }
             Chosen::Standby(client) => standby::read(&client, directory, |view| {
                 member.repair(OutsideCopy::of_standby(view).map_err(Failure::refused)?, view)
@@ -90,8 +97,9 @@ impl Chosen {
 }
 
 /// The last moment of a backup that has all keys and the member's history.
-fn plan(target: &Path, selection: &Selection, member: &Member) -> Result<Restore, Failure> {
-    let mut restore = Restore::plan(target, selection, None)?;
+fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore, Failure> {
+    let Arguments { selection, to, .. } = arguments;
+    let mut restore = Restore::plan(target, selection, to.map(Moment::Revision))?;
     let selection = Selection { line: Some(restore.line()), ..selection.clone() };
     let plan_at = |revision| Restore::plan(target, &selection, Some(Moment::Revision(revision)));
     let shared = member.check(Some(copy_of(&restore)))?;
@@ -101,9 +109,27 @@ fn plan(target: &Path, selection: &Selection, member: &Member) -> Result<Restore
     if restore.lacks().is_empty() {
         return Ok(restore);
     }
-    let incomplete =
-        "that backup has no usable snapshot with all keys; `synod backup list` shows what it has";
-    plan_at(restore.last_complete_revision().ok_or_else(|| Failure::refused(incomplete))?.min(shared))
+    let Some(complete) = restore.last_complete_revision() else {
+        return Err(Failure::refused(
+            "that backup has no usable snapshot with all keys; `synod backup list` shows what it has",
+        ));
+    };
+    let restore = plan_at(complete.min(restore.revision()))?;
+    if !restore.lacks().is_empty() {
+        let problem = format!("the backup of revision {} lacks keys", restore.revision());
+        return Err(with_advice(Failure::refused(problem)));
+    }
+    Ok(restore)
+}
+
+/// Adds the way around a part of the backup that cannot be used.
+fn with_advice(mut failure: Failure) -> Failure {
+    let advice =
+        "An earlier revision may have the lost keys too: choose one from `synod backup list` with --to";
+    if failure.exit == Exit::Bad {
+        failure.message = failure.message.map(|problem| format!("{problem}. {advice}"));
+    }
+    failure
 }
 
 fn copy_of(restore: &Restore) -> OutsideCopy {

@@ -32,18 +32,21 @@ impl Report {
             let keys = counted(repaired.restored as usize, "key");
             lines.push(format!("Restored {keys} from the copy of revision {revision}."));
         }
-        if !damage.other_problems.is_empty() {
-            lines.push("The member knows of no lost key, but the scrub reports:".to_owned());
-            lines.extend(damage.other_problems.iter().map(|problem| format!("  {problem}")));
-        } else if damage.lost.is_empty() {
-            lines.push("The member has all its keys.".to_owned());
-        } else {
+        if !damage.lost.is_empty() {
             lines.push("Still lost:".to_owned());
             lines.extend(damage.lost.iter().take(SHOWN_MAX).map(|span| format!("  {}", describe(span))));
             if damage.lost.len() > SHOWN_MAX {
                 lines.push(format!("  and {} more", grouped((damage.lost.len() - SHOWN_MAX) as u64)));
             }
             lines.extend(self.advice().into_iter().map(str::to_owned));
+        } else if damage.other_problems.is_empty() {
+            lines.push("The member has all its keys.".to_owned());
+        } else {
+            lines.push("The member knows of no lost key.".to_owned());
+        }
+        if !damage.other_problems.is_empty() {
+            lines.push("The scrub reports:".to_owned());
+            lines.extend(damage.other_problems.iter().map(|problem| format!("  {problem}")));
         }
         // Until then, another repair may need that history.
         if damage.has_lost_history && damage.lost.is_empty() {

@@ -42,6 +42,8 @@ const RETRY_FACTOR_MAX: u32 = 8;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 /// After a signal, the last changes get this long.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
+/// The report that follows them gets this long.
+const LAST_REPORT_WITHIN: Duration = Duration::from_secs(1);
 /// After so many failed snapshots or checks in a row, the cluster is told that it lacks a snapshot.
 const FAILURES_MAX: u32 = 3;
 
@@ -169,6 +171,8 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
                 return Err(failure);
             }
             End::Forked | End::Stopped => {
+                // The cluster's status would keep an older state for as long as no writer runs.
+                let _ = timeout(LAST_REPORT_WITHIN, writer.report_state()).await;
                 tracing::info!(revision = writer.record.borrow().saved, "the backup has stopped");
                 return Ok(Exit::Fine);
             }

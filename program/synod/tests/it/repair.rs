@@ -28,6 +28,8 @@ fn a_backup_repairs_a_single_member() {
     let before = machine.ok("synod get large");
     let saved = wait_for_backup(&machine, &writer);
     writer.stop();
+    let (_, status, _) = machine.run("synod status");
+    assert!(!status.contains("no usable snapshot"), "{status}");
     assert_eq!(machine.ok("synod repair --from-backup b"), "The member has all its keys.\n");
 
     let member = damage(&machine, member);
@@ -59,6 +61,41 @@ fn the_backup_is_complete_again_after_a_repair() {
     let snapshots = files(&machine, "snapshot").len();
     assert!(machine.ok("synod repair --from-backup b").starts_with("Restored 1 key"));
     wait_until(|| files(&machine, "snapshot").len() > snapshots);
+    let (_, verified, _) = machine.run("synod backup verify b");
+    assert!(!verified.contains("has the hash"), "{verified}");
+    machine.ok("synod snapshot restore b --data-dir restored");
+}
+
+// Guarantee (damage): A damaged piece of the backup does not keep a repair from the earlier ones.
+#[test]
+fn a_repair_can_stop_before_a_damaged_piece() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    put_large_value(&machine);
+    let writer = start_backup(&machine, "b");
+    let sound = revision(&machine);
+    machine.ok("synod put other 1");
+    wait_for_backup(&machine, &writer);
+    writer.stop();
+    let _member = damage(&machine, member);
+    machine.ok("for piece in b/*/changes-*; do printf XXXX | dd of=$piece bs=1 seek=8 conv=notrunc; done");
+    machine.fails("synod repair --from-backup b", 1, "with --to");
+    let output = machine.ok(&format!("synod repair --from-backup b --to {sound}"));
+    assert!(output.starts_with(&format!("Restored 1 key from the copy of revision {sound}.")), "{output}");
+}
+
+// Guarantee (damage): A repair reports the damage that it does not mend.
+#[test]
+fn a_repair_does_not_hide_a_damaged_file() {
+    let machine = Machine::new();
+    let member = machine.serve("", "");
+    put_large_value(&machine);
+    start_backup(&machine, "b").stop();
+    let _member = damage(&machine, member);
+    machine.ok("printf XXXX | dd of=a.etcd/member/identity bs=1 seek=2 conv=notrunc");
+    let (code, output, _) = machine.run("synod repair --from-backup b");
+    assert!(code == 2 && output.starts_with("Restored 1 key"), "{output}");
+    assert!(output.contains("identity is damaged"), "{output}");
 }
 
 // Guarantee (damage): A repair never takes an older value, or one of another history.
@@ -78,8 +115,8 @@ fn only_the_lost_version_comes_back() {
     machine.fails("synod repair --from-backup b", 1, "no record of that line");
 }
 
-// Guarantee (damage): A single member gets a lost value back from its standby, and from no other
-// cluster.
+// Guarantee (damage): A single member gets a lost value back from its standby, but not the other
+// way round.
 #[test]
 fn a_standby_repairs_its_primary() {
     let machine = Machine::new();

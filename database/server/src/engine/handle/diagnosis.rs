@@ -85,6 +85,7 @@ impl MemberHandle {
             expected_bytes: self.shared.store.views.live_bytes() + log_bytes,
             findings: report.findings,
             problems: report.problems,
+            store_damage: report.store_damage.unwrap_or_default(),
         })
     }
 }

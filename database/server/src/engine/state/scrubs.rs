@@ -31,6 +31,8 @@ pub struct PassReport {
     pub findings: u64,
     /// The damage that is left, and what could not be read.
     pub problems: Vec<String>,
+    /// The one among `problems` that describes damaged keys or history.
+    pub store_damage: Option<String>,
     pub ended_at: Option<Instant>,
 }
 

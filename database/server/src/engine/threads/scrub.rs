@@ -98,7 +98,8 @@ impl<'a> Pass<'a> {
         if self.has_skipped_values && !self.is_interrupted {
             self.read_skipped_values();
         }
-        self.report.problems.extend(self.shared.known_damage());
+        self.report.store_damage = self.shared.known_damage();
+        self.report.problems.extend(self.report.store_damage.clone());
         if self.is_interrupted {
             self.report.problems.push("the member has stopped before the end of the pass".to_owned());
         }

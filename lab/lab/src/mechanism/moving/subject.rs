@@ -148,7 +148,7 @@ impl MoveSubject {
                 (replica.quota_bytes(), view.span_size(&Span::ALL).expect(IN_MEMORY).bytes + leases);
             // New data takes the place of compacted history that is held for the way back.
             let is_held = !Hold::all(&*view).expect(IN_MEMORY).is_empty();
-            let is_right = own == counted || is_held && own < counted;
+            let is_right = own == counted || is_held && (counted / 2..counted).contains(&own);
             require!(is_right, EQUAL_REPLICAS, "the quota of {node} counts {own} of {counted} bytes");
             self.shared.count("store.sizes counted again");
         }
