@@ -52,6 +52,21 @@ impl<K: Kv> Store<K> {
         (!lost.is_empty() && !has_damaged_value && self.blocks == Blocks::Sound).then_some(lost)
     }
 
+    /// Whether a key is missing in a gap, so that it may or may not exist.
+    #[doc(hidden)]
+    pub fn is_lost(&self, key: &[u8]) -> bool {
+        if !self.overlay.gaps.contains(Space::Current, key) {
+            return false;
+        }
+        !matches!(self.overlay.newest(key, false), Ok(Some(_)))
+    }
+
+    /// What the present operation may do about damage.
+    #[doc(hidden)]
+    pub fn tolerance(&self) -> Tolerance {
+        self.overlay.tolerance
+    }
+
     /// The revision of an operation on a whole keyspace whose changes have `revision`. One that
     /// gives up lost keys always takes a revision, so that watches can tell before from after.
     ///
@@ -109,6 +124,10 @@ impl<K: Kv> Store<K> {
 
     /// Whether a span is a whole gap of a single key, and that key has been put again.
     fn is_replaced_key(&mut self, span: &Span) -> bool {
+        // A replay needs the gap, to know that the key may have had another version at first.
+        if self.overlay.first_outcome != FirstOutcome::None {
+            return false;
+        }
         if span.end != Some(successor(&span.start)) {
             return false;
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use synod_machine::{Fingerprint, NodeId};
 use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{self, FirstOutcome, LeaseId, Operation, Outcome, Store, StoreError};
+use synod_storage::mvcc::{self, FirstOutcome, LeaseId, Operation, Outcome, Store, StoreError, Tolerance};
 
 use super::{Damaged, State, expect_engine, seconds, unless_damaged};
 use crate::auth::{
@@ -141,8 +141,7 @@ impl<K: Kv> State<K> {
     ) -> Result<Reply, Damaged> {
         let has_met_damage = Cell::new(false);
         let permitted = self.permits(caller, operation, &|id| {
-            let seek = |from: &[u8]| unless_damaged(self.store.first_lease_key(id, from));
-            let denied = self.rights(caller).map_or(Ok(None), |it| it.first_denied(Access::Write, seek));
+            let denied = self.denied_lease_key(index, caller, operation, id);
             Vec::from_iter(denied.inspect_err(|_| has_met_damage.set(true)).unwrap_or_default())
         });
         if has_met_damage.get() {
@@ -150,6 +149,7 @@ impl<K: Kv> State<K> {
         }
         if let Err(error) = permitted {
             self.tally.count(operation, None, 0);
+            self.note_outcome(FirstOutcome::Unchanged);
             return Ok(Reply::Denied(error));
         }
         let is_repeated = self.config.flaws.apply_again_after_restart;
@@ -167,6 +167,33 @@ impl<K: Kv> State<K> {
             FirstOutcome::of_change(&done.outcome)
         });
         Ok(self.note_effects(operation, done, batch))
+    }
+
+    /// The first key of a lease that the caller of an entry may not write.
+    ///
+    /// A lease may still list a lost key that a large deletion has removed. A sound store would
+    /// permit the operation then, so such a key alone is no reason to deny it.
+    fn denied_lease_key(
+        &self,
+        index: Index,
+        caller: &Caller,
+        operation: &Operation,
+        lease: LeaseId,
+    ) -> Result<Option<Bytes>, Damaged> {
+        let Ok(rights) = self.rights(caller) else { return Ok(None) };
+        let seek = |from: &[u8]| unless_damaged(self.store.first_lease_key(lease, from));
+        let Some(key) = rights.first_denied(Access::Write, seek)? else { return Ok(None) };
+        if !self.store.is_lost(&key) {
+            return Ok(Some(key));
+        }
+        // A lease without keys ends without a revision.
+        let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
+        match self.first_outcome(index) {
+            FirstOutcome::Changed { .. } => Ok(None),
+            FirstOutcome::Unchanged if !is_revocation => Ok(Some(key)),
+            FirstOutcome::None if self.store.tolerance() == Tolerance::Refusing => Ok(Some(key)),
+            _ => Err(Damaged),
+        }
     }
 
     /// Applies the operation of the present entry, so that it ends as it did at first.
