@@ -26,6 +26,7 @@ use crate::journal::Shared;
 use crate::replay::Replay;
 
 const RESTORES_PER_WINDOW: usize = 2;
+const LINES_KEPT: usize = 2;
 /// What a restore adds to the revision by default.
 const REVISION_GAP: u64 = 1_000_000_000;
 const CATCH_UP_MAX: Duration = Duration::from_secs(120);
@@ -188,6 +189,7 @@ impl Backup {
         ensure!(*range == line["ranges"][0] && range["gap"].is_null(), "The backup has a gap: {list}");
         let first = range["first_revision"].as_u64().context("there is no revision")?.max(base.revision);
         let line = line["line"].as_u64().context("the line has no number")?;
+        self.remove_old_lines(&list).await?;
         let model_at = |revision| {
             let mut model = base.clone();
             changes.iter().filter(|it| it.revision <= revision).for_each(|change| model.apply(change));
@@ -207,6 +209,20 @@ impl Backup {
             self.make_mistake(line, until, &model_at(until)).await?;
         }
         self.supervise()
+    }
+
+    /// Verifies and deletes the older lines of a listing. They never expire, and would fill the disk.
+    async fn remove_old_lines(&self, list: &Value) -> anyhow::Result<()> {
+        let lines = list["lines"].as_array().context("there are no lines")?;
+        for line in lines.iter().rev().skip(LINES_KEPT) {
+            let line = line["line"].as_u64().context("the line has no number")?;
+            let verify = format!("backup verify --line {line} {}", self.target.display());
+            Backup::output(self.command(&verify)).await?;
+            // `synod backup remove` would wait for ten minutes of silence.
+            fs::remove_dir_all(self.folder_of(line)?)?;
+            self.shared.count("old lines of the backup removed");
+        }
+        Ok(())
     }
 
     /// A piece that no other file can replace, and the revision before it, which is among `known`.
