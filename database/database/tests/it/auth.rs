@@ -3,8 +3,8 @@
 use synod_database::auth::{Access, AuthError, Caller, TicketLogin, UserChange};
 
 use synod_machine::{NodeId, Output};
-use synod_storage::kv::MemoryKv;
-use synod_storage::mvcc::{KeyRange, Operation};
+use synod_storage::kv::{MemoryKv, Space, Span};
+use synod_storage::mvcc::{DeleteRequest, KeyRange, Operation};
 
 use crate::common::*;
 
@@ -90,6 +90,42 @@ fn a_change_is_permitted_or_not_when_it_is_applied() {
     assert_eq!(denied, [8, 10, 16, 17, 19]);
     assert_eq!((errors[0], &errors[1..]), (AuthError::NoUser, &[AuthError::Denied; 4][..]));
     assert_eq!(log.replica.revision(), 7, "a change that is denied has no revision");
+}
+
+// Guarantee (damage): A replay permits and denies as at first, although a lease lists lost keys.
+#[test]
+fn a_lost_key_that_was_deleted_does_not_change_a_permission_in_a_replay() {
+    let config = changed(config(ME, &[ME]), |config| config.marked_keys_min = 2);
+    let mut log = Log { replica: open(config.clone()), index: 0 };
+    let large = DeleteRequest { range: KeyRange::prefix("b"), prev_kv: false };
+    log.apply(users());
+    log.apply([7, 8].map(|id| by("root", Operation::LeaseGrant { id, ttl_seconds: 60 })));
+    log.apply(["b1", "b2", "b3"].map(|key| by("root", put(key, 7))));
+    log.apply([by("root", put("c", 8)), by("root", Operation::Delete(large))]);
+    work(&mut log.replica, Job::Persist { id: None });
+    let disk = log.replica.engine_mut().clone();
+    let before = log.replica.revision();
+
+    let changes = [by("ann", put("a1", 8)), by("ann", put("a2", 7)), by("root", put("z", 0))];
+    let entries = (log.index + 1..).zip(changes).map(|(index, change)| entry(index, ME, change));
+    let entries = Vec::from_iter(entries);
+    apply(&mut log.replica, &entries);
+    assert_eq!(log.replica.revision(), before + 2, "only the first put is denied");
+    let last = entries[2].id();
+    let saved = [Write::Raft(raft::Write::Append(entries))];
+
+    let revision_after_replay = |outcomes| {
+        let mut replica = Replica::open(config.clone(), disk.clone()).unwrap();
+        let lost = Span { start: "b".into(), end: Some("d".into()) };
+        replica.engine_mut().damage_block(Space::Current, lost);
+        replica.engine_mut().scrub();
+        replica.recall_outcomes(outcomes, &saved, false);
+        work(&mut replica, Job::Repair);
+        replica.replay_last_copy(&saved, last).unwrap();
+        replica.revision()
+    };
+    assert_eq!(revision_after_replay(log.replica.outcomes().clone()), before + 2);
+    assert_eq!(revision_after_replay(Outcomes::default()), before, "without a record it has to stop");
 }
 
 #[test]
