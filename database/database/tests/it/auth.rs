@@ -106,18 +106,23 @@ fn a_lost_key_that_was_deleted_does_not_change_a_permission_in_a_replay() {
     let disk = log.replica.engine_mut().clone();
     let before = log.replica.revision();
 
-    let changes = [by("ann", put("a1", 8)), by("ann", put("a2", 7)), by("root", put("z", 0))];
+    let changes = [
+        by("ann", put("a1", 8)),
+        by("ann", Operation::LeaseRevoke { id: 8 }),
+        by("ann", put("a2", 7)),
+        by("root", put("z", 0)),
+    ];
     let entries = (log.index + 1..).zip(changes).map(|(index, change)| entry(index, ME, change));
     let entries = Vec::from_iter(entries);
     apply(&mut log.replica, &entries);
-    assert_eq!(log.replica.revision(), before + 2, "only the first put is denied");
-    let last = entries[2].id();
+    assert_eq!(log.replica.revision(), before + 2, "only the changes with lease 8 are denied");
+    let last = entries[3].id();
     let saved = [Write::Raft(raft::Write::Append(entries))];
 
     let revision_after_replay = |outcomes| {
         let mut replica = Replica::open(config.clone(), disk.clone()).unwrap();
         let lost = Span { start: "b".into(), end: Some("d".into()) };
-        replica.engine_mut().damage_block(Space::Current, lost);
+        replica.engine_mut().make_unreadable(Space::Current, lost);
         replica.engine_mut().scrub();
         replica.recall_outcomes(outcomes, &saved, false);
         work(&mut replica, Job::Repair);

@@ -5,6 +5,8 @@
 //! learn that: to watches, standbys and backups it counts as compacted up to the next revision. A
 //! gap among the milestones records the break, and ends with the compaction that passes it.
 
+use bytes::Bytes;
+
 use super::{
     Event, FirstOutcome, Revision, Store, StoreError, View,
     damage_record::{Concessions, Tolerance},
@@ -52,13 +54,22 @@ impl<K: Kv> Store<K> {
         (!lost.is_empty() && !has_damaged_value && self.blocks == Blocks::Sound).then_some(lost)
     }
 
-    /// Whether a key is missing in a gap, so that it may or may not exist.
+    /// Whether a key is missing in a gap, and a deletion may have removed it. Its lease still lists
+    /// it then, because only the lost version could tell.
     #[doc(hidden)]
-    pub fn is_lost(&self, key: &[u8]) -> bool {
+    pub fn may_be_deleted_unseen(&self, key: &Bytes) -> bool {
         if !self.overlay.gaps.contains(Space::Current, key) {
             return false;
         }
-        !matches!(self.overlay.newest(key, false), Ok(Some(_)))
+        if matches!(self.overlay.newest(key, false), Ok(Some(_))) {
+            return false;
+        }
+        let span = Span { start: key.clone(), end: Some(successor(key)) };
+        let awaits_sweep = self.overlay.tombstones.first_overlapping(&span, 0).is_some();
+        // Deletions are recorded only beside an original, and each further one begins a new list.
+        let may_lack_records = self.overlay.engine.originals() != 1;
+        let is_recorded = self.deletions_within(&span).map_or(true, |deletions| deletions.covers(key));
+        awaits_sweep || may_lack_records || is_recorded
     }
 
     /// What the present operation may do about damage.
@@ -159,7 +170,7 @@ impl<K: Kv> Store<K> {
         }
         let stale = self.overlay.without_guesses(|overlay| {
             let live = overlay.live();
-            let is_stale = |attachment: &bytes::Bytes| {
+            let is_stale = |attachment: &Bytes| {
                 let Ok((lease, key)) = split_lease_key(attachment.clone()) else { return false };
                 let has_other_lease = || {
                     let newest = newest_without_value(&live, &key);

@@ -96,6 +96,11 @@ impl Deletions {
         Ok(())
     }
 
+    /// Whether some version of a key was deleted by its name or in a range.
+    pub fn covers(&self, key: &[u8]) -> bool {
+        self.keys.contains(key) || self.ranges.iter().any(|range| range.span.contains(key))
+    }
+
     /// Whether this version of a key was deleted.
     pub fn contains(&self, key: &[u8], version: &Version) -> bool {
         let revision = version.position.main;

@@ -183,7 +183,7 @@ impl<K: Kv> State<K> {
         let Ok(rights) = self.rights(caller) else { return Ok(None) };
         let seek = |from: &[u8]| unless_damaged(self.store.first_lease_key(lease, from));
         let Some(key) = rights.first_denied(Access::Write, seek)? else { return Ok(None) };
-        if !self.store.is_lost(&key) {
+        if !self.store.may_be_deleted_unseen(&key) {
             return Ok(Some(key));
         }
         // A lease without keys ends without a revision.
