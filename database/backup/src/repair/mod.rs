@@ -12,7 +12,6 @@ use synod_client::Client;
 use synod_client::moment::Moment;
 use synod_ctl::Context;
 use synod_database::outside_copy::OutsideCopy;
-use synod_storage::mvcc::Revision;
 
 use self::member::{Damage, Member, Repaired};
 use self::report::Report;
@@ -42,9 +41,9 @@ pub struct Arguments {
     /// Take the keys from the standby with these client URLs. It gets the same credentials
     #[arg(long, value_name = "URLS", value_delimiter = ',', conflicts_with_all = ["identity", "line", "to"])]
     from_standby: Vec<String>,
-    /// Read the backup only up to this revision, because a later part of it is damaged or missing
-    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(Revision).range(1..))]
-    to: Option<Revision>,
+    /// Read the backup only up to this revision or time, because a later part is damaged or missing
+    #[arg(long, value_name = "MOMENT")]
+    to: Option<Moment>,
     /// Where to unpack the copy. Nothing stays there
     #[arg(long, value_name = "DIR", default_value = ".")]
     directory: PathBuf,
@@ -99,7 +98,7 @@ impl Chosen {
 /// The last moment of a backup that has all keys and the member's history.
 fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore, Failure> {
     let Arguments { selection, to, .. } = arguments;
-    let mut restore = Restore::plan(target, selection, to.map(Moment::Revision))?;
+    let mut restore = Restore::plan(target, selection, *to)?;
     let selection = Selection { line: Some(restore.line()), ..selection.clone() };
     let plan_at = |revision| Restore::plan(target, &selection, Some(Moment::Revision(revision)));
     let shared = member.check(Some(copy_of(&restore)))?;
