@@ -50,6 +50,8 @@ pub struct Damage {
     pub awaits_sweep: bool,
     /// Whether any compacted changes are missing. No gap in the history is closed before theirs.
     pub has_compacted_gap: bool,
+    /// Whether compacted changes are missing, and a hold keeps the sweep from passing them.
+    pub awaits_hold: bool,
     /// Whether nothing is left but the history of keys that were changed while they were missing.
     pub awaits_compaction: bool,
 }
@@ -136,6 +138,7 @@ impl<K: Kv> Store<K> {
             .chain(values.iter().map(value).chain(gaps.iter().map(Gap::describe)))
             .next();
         let compacted = revisions(0, self.state.compacted);
+        let held = Span { end: None, ..revisions(self.sweep_end(), self.sweep_end()) };
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
         let is_break = |gap: &Gap| gap.space == Space::Milestone && gap.until > self.state.compacted;
         let has_only_gaps = values.is_empty() && !gaps.is_empty();
@@ -150,6 +153,7 @@ impl<K: Kv> Store<K> {
             has_gaps: !gaps.is_empty(),
             awaits_sweep: has_only_gaps && gaps.iter().all(is_compacted),
             has_compacted_gap: gaps.iter().any(is_compacted),
+            awaits_hold: gaps.iter().any(|gap| is_compacted(gap) && gap.span.overlaps(&held)),
             awaits_compaction: has_only_gaps && gaps.iter().all(is_break),
         }
     }

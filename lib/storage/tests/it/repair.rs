@@ -459,8 +459,9 @@ fn lost_keys_of_a_compacted_deletion_leave_no_attachment_and_no_silent_hole() {
     assert!(page.is_err(), "one key is unknown: {page:?}");
     let oldest = store.view().oldest_revision(&Span::prefix(Bytes::from("d"))).unwrap();
     assert!(oldest < deleted_at, "another damaged member may need the history of the sound keys");
-    assert!(store.damage().awaits_sweep);
+    assert!(store.damage().awaits_sweep && store.damage().awaits_hold);
     store.hold_sweep("test", None);
+    assert!(!store.damage().awaits_hold);
     repair(&mut store, &mut peer);
 }
 

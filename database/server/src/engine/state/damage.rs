@@ -238,6 +238,10 @@ fn describe(report: &DamageReport) -> Option<String> {
         (false, _) if damage.has_bad_blocks => {
             "It is being examined. If this lasts, the member cannot make a store without that block: check the disk"
         }
+        (false, _) if damage.awaits_hold && damage.newest == 0 && report.stalled_at.is_none() => {
+            "The newest versions are sound. The repair waits until a standby, a backup or a copy of a shard no \
+             longer needs the compacted history: let these catch up"
+        }
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
         // No change is applied behind the entry that waits, so overwriting would not help.
@@ -335,6 +339,15 @@ mod tests {
         let mut report = DamageReport::default();
         report.damage.has_bad_blocks = true;
         assert!(describe(&report).unwrap().ends_with("check the disk"));
+    }
+
+    #[test]
+    fn a_repair_that_waits_for_a_hold_says_so() {
+        let mut report = DamageReport::default();
+        report.damage.history = 1;
+        assert!(describe(&report).unwrap().ends_with("It is being repaired"));
+        report.damage.awaits_hold = true;
+        assert!(describe(&report).unwrap().contains("waits until a standby"));
     }
 
     #[test]
