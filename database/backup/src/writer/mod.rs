@@ -40,6 +40,8 @@ use crate::{cluster, encryption};
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 const RETRY_FACTOR_MAX: u32 = 8;
 const WARN_EVERY: Duration = Duration::from_secs(60);
+/// The most different reasons that are logged within that time.
+const REASONS_MAX: usize = 4;
 /// After a signal, the last changes get this long.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// The report that follows them gets this long.
@@ -255,6 +257,8 @@ impl Writer<'_> {
 #[derive(Default)]
 struct Trouble {
     warned_at: Option<Instant>,
+    /// The reasons that were logged since then.
+    logged: Vec<String>,
     failures: u32,
 }
 
@@ -274,7 +278,12 @@ impl Trouble {
                 job.note_error(&text);
                 if self.warned_at.is_none_or(|at| at.elapsed() > WARN_EVERY) {
                     self.warned_at = Some(Instant::now());
+                    self.logged.clear();
+                }
+                // A lost connection must not hide the graver reason that follows it.
+                if self.logged.len() < REASONS_MAX && !self.logged.contains(&text) {
                     tracing::warn!("{text}; trying again");
+                    self.logged.push(text);
                 }
                 self.failures = (self.failures + 1).min(RETRY_FACTOR_MAX);
                 sleep(RETRY_AFTER * self.failures).await;
