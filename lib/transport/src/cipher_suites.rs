@@ -5,11 +5,11 @@
 
 use std::sync::{Arc, OnceLock};
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-use crate::ecdsa::verification_algorithms;
+use crate::ecdsa::{ring_provider, verification_algorithms};
 use crate::keys::Keys;
 
 static CHOSEN: OnceLock<CipherSuites> = OnceLock::new();
@@ -19,12 +19,6 @@ const ALIASES: [(&str, &str); 2] = [
     ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"),
     ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256"),
 ];
-
-/// The algorithms of `ring` alone.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but it builds in seconds")]
-pub(crate) fn ring_provider() -> CryptoProvider {
-    ring::default_provider()
-}
 
 /// The cryptography of all TLS connections. It is not the process's default provider, which another
 /// crate may have set.

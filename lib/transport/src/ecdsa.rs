@@ -11,7 +11,7 @@ use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, SigningKey as EcdsaKey, VerifyingKey};
 use p521::pkcs8::DecodePrivateKey as _;
 use ring::digest;
-use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::{
@@ -84,10 +84,16 @@ impl SignatureVerificationAlgorithm for Verification {
     }
 }
 
+/// The algorithms of `ring` alone.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but it builds in seconds")]
+pub(crate) fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The algorithms of `ring`, and those of this module.
 pub fn verification_algorithms() -> WebPkiSupportedAlgorithms {
     static ALL: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-        let known = crate::cipher_suites::ring_provider().signature_verification_algorithms;
+        let known = ring_provider().signature_verification_algorithms;
         let mapping = known.mapping.iter().map(|&(scheme, algorithms)| match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => {
                 (scheme, &*[algorithms, &[&P521_SHA256]].concat().leak())

@@ -58,7 +58,7 @@ pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> 
 /// A certificate for these hosts and its key, in PEM.
 fn make(hosts: Vec<String>, years: u32) -> Result<(String, String), rcgen::Error> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "synod");

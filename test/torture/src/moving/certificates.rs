@@ -21,7 +21,9 @@ pub fn make(directory: &Path, hosts: &[String]) -> anyhow::Result<Arc<ClientConf
     }
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(directory.join("ca.crt"))?)?;
-    let builder = ClientConfig::builder_with_provider(synod_transport::provider());
+    #[expect(deprecated, reason = "a test client needs no post-quantum key exchange")]
+    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let mut config =
         builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_client_auth_cert(
             vec![CertificateDer::from_pem_file(directory.join("nobody.crt"))?],
