@@ -9,8 +9,9 @@ use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-use crate::ecdsa::{ring_provider, verification_algorithms};
+use crate::ecdsa::verification_algorithms;
 use crate::keys::Keys;
+use crate::ring_provider::ring_provider;
 
 static CHOSEN: OnceLock<CipherSuites> = OnceLock::new();
 

@@ -11,13 +11,15 @@ use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::{Signature, SigningKey as EcdsaKey, VerifyingKey};
 use p521::pkcs8::DecodePrivateKey as _;
 use ring::digest;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use rustls_pki_types::{
     AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm,
     SubjectPublicKeyInfoDer, alg_id,
 };
+
+use crate::ring_provider::ring_provider;
 
 /// Verifies signatures over a hash.
 #[derive(Debug)]
@@ -82,12 +84,6 @@ impl SignatureVerificationAlgorithm for Verification {
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
         self.id
     }
-}
-
-/// The algorithms of `ring` alone.
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but it builds in seconds")]
-pub(crate) fn ring_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 /// The algorithms of `ring`, and those of this module.

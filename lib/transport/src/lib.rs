@@ -90,6 +90,7 @@ mod released;
 mod reloadable;
 mod restrictions;
 mod resumption;
+mod ring_provider;
 mod send;
 mod shared;
 mod side;

@@ -18,6 +18,8 @@ use synod_transport::{Authorities, client_identity, explain_tls, provider};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
+use crate::common::p256_key;
+
 mod chains;
 mod verdicts;
 
@@ -36,10 +38,7 @@ impl Identity {
 
     /// The same certificate with another key.
     fn stolen(&self) -> Identity {
-        Identity {
-            certificate: self.certificate.clone(),
-            key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-        }
+        Identity { certificate: self.certificate.clone(), key: p256_key() }
     }
 
     /// The certificate for a handshake, without a check that the key matches.
@@ -59,7 +58,7 @@ fn params(name: &str) -> CertificateParams {
 
 /// A self-signed certificate.
 fn authority(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Identity {
-    let (mut params, key) = (params(name), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
+    let (mut params, key) = (params(name), p256_key());
     change(&mut params);
     Identity { certificate: params.self_signed(&key).unwrap().der().clone(), key }
 }
@@ -71,7 +70,7 @@ fn issued(
     signer_name: &str,
     change: impl FnOnce(&mut CertificateParams),
 ) -> Identity {
-    let (mut own, key) = (params(name), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
+    let (mut own, key) = (params(name), p256_key());
     change(&mut own);
     let certificate = own.signed_by(&key, &Issuer::new(params(signer_name), signer)).unwrap();
     Identity { certificate: certificate.der().clone(), key }
@@ -322,7 +321,7 @@ fn assert_authority_not_valid(outcomes: [Result<(), Error>; 2]) {
 // Guarantee (recovery): A certificate authority is trusted only during its validity period.
 #[test]
 fn an_authority_admits_servers_and_clients_only_between_its_dates() {
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let key = p256_key();
     let (ca, another, shown) =
         (authority_between(&key, 2020, 2030), authority("another", unchanged), signed_with(&key));
     for at in [verdicts(&[&ca]), verdicts(&[&another, &ca])] {
@@ -335,17 +334,14 @@ fn an_authority_admits_servers_and_clients_only_between_its_dates() {
 
 #[test]
 fn a_handshake_fails_if_the_authority_has_expired() {
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let key = p256_key();
     let (authorities, shown) = (trusting(&[&authority_between(&key, 2000, 2001)]), signed_with(&key));
     assert_authority_not_valid([meet_server(&authorities, &shown), meet_client(&authorities, shown.shown())]);
 }
 
 #[test]
 fn a_renewed_authority_admits_beside_the_expired_one_of_the_same_name() {
-    let (key, new_key) = (
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-    );
+    let (key, new_key) = (p256_key(), p256_key());
     let old = authority_between(&key, 2020, 2030);
     for renewed_key in [&key, &new_key] {
         let renewed = authority_between(renewed_key, 2029, 2040);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use rcgen::KeyPair;
 use synod_transport::{Config, Delivery, Greeter, PeerAddresses, PeerCounts, Permit, Transport};
 use tokio::runtime::Runtime;
 
@@ -15,6 +16,11 @@ pub const CLUSTER: u64 = 0xc1;
 
 pub fn runtime() -> Runtime {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
+}
+
+/// A new key on the curve that most certificates use. rcgen's default is P-384.
+pub fn p256_key() -> KeyPair {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
 }
 
 /// The deliveries in order.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::common::{self, Node, config, peer, runtime, until};
+use crate::common::{self, Node, config, p256_key, peer, runtime, until};
 use bytes::Bytes;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
@@ -44,7 +44,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let key = p256_key();
         let file = write(directory, &format!("{name}.pem"), &params.self_signed(&key).unwrap().pem());
         Authority { file, issuer: Issuer::new(params, key) }
     }
@@ -94,7 +94,7 @@ impl Pki {
         let mut params = CertificateParams::new(hosts).unwrap();
         params.serial_number = Some(SerialNumber::from(number));
         params.distinguished_name.push(DnType::CommonName, common_name);
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let key = p256_key();
         let certificate = params.signed_by(&key, &signer.issuer).unwrap();
         let cert_file = self.write(&format!("{common_name}.pem"), &certificate.pem());
         let key_file = self.write(&format!("{common_name}.key"), &key.serialize_pem());
@@ -156,7 +156,7 @@ fn one_certificate_that_signs_itself_is_enough_for_all_members() {
     let pki = Pki::new();
     let mut params = CertificateParams::new(vec![LOOPBACK.to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let key = p256_key();
     let file = pki.write("all.pem", &params.self_signed(&key).unwrap().pem());
     let tls = mutual(file.clone(), pki.write("all.key", &key.serialize_pem()), file);
     assert_linked(tls.clone(), tls);

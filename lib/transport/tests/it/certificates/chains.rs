@@ -154,9 +154,7 @@ fn an_rsa_key_of_8192_bits_and_ecdsa_with_sha512_are_accepted() {
 #[test]
 fn keys_are_read_with_a_wrong_label_or_no_public_key_and_weak_ones_are_refused() {
     let keys = provider().key_provider;
-    let mislabelled = PrivateSec1KeyDer::from(
-        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_der(),
-    );
+    let mislabelled = PrivateSec1KeyDer::from(p256_key().serialize_der());
     assert!(keys.load_private_key(mislabelled.into()).is_ok());
     let bare = PrivateKeyDer::from_pem_slice(include_bytes!("../../openssl/no_public_key.pem")).unwrap();
     let bare = keys.load_private_key(bare).unwrap();

@@ -148,11 +148,7 @@ impl Chain {
         let trusted = authority(&name(0), |params| describe(params, certificates.next().unwrap().1));
         let (mut shown, mut key) = (Vec::new(), KeyPair::try_from(trusted.key.serialized_der()).unwrap());
         for (depth, words) in certificates {
-            let signer = if words.contains("forged") {
-                KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
-            } else {
-                key
-            };
+            let signer = if words.contains("forged") { p256_key() } else { key };
             let next = issued(&name(depth), &signer, &name(depth - 1), |params| describe(params, words));
             shown.insert(0, next.certificate);
             key = next.key;
@@ -263,11 +259,7 @@ fn the_work_for_a_chain_is_bounded() {
     assert!(format!("{:?}", judge(&Chain::of(0, &many))).contains("too many names"));
     // Certificates of one name can be put in any order.
     let shown = (0..30).map(|_| authority("same", unchanged).certificate).collect();
-    let chain = Chain {
-        trusted: authority("other", unchanged),
-        shown,
-        key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-    };
+    let chain = Chain { trusted: authority("other", unchanged), shown, key: p256_key() };
     assert_refused(judge(&chain), "UnknownIssuer");
 }
 
