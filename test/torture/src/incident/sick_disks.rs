@@ -32,6 +32,8 @@ const WRITE_BYTES: usize = 4 * BLOCK_BYTES;
 const MARGIN_BYTES: usize = 2 * BLOCK_BYTES;
 /// A full disk has less room than this.
 const TRIAL_BYTES: usize = 4 << 20;
+/// How often a disk is filled, before the fault counts as having no effect.
+const EXHAUSTIONS_MAX: usize = 5;
 /// The end of a table, with the list of its sections.
 const TRAILER_BYTES: u64 = 166;
 /// After this many writes all revisions of an incident take two bytes, so that the blocks of a
@@ -290,11 +292,7 @@ impl Site {
                 self.stop(hit).await?;
             }
             for &one in hit {
-                match fault {
-                    DiskFault::NoInodes => self.own_disks()?.take_inodes(one)?,
-                    _ => self.own_disks()?.fill(one, 0)?,
-                }
-                self.expect_no_writes(one)?;
+                self.exhaust(one, fault)?;
             }
             if is_restarted {
                 self.start_each(hit).await?;
@@ -306,6 +304,25 @@ impl Site {
         }
         self.note("the room is given back");
         Ok(())
+    }
+
+    /// Takes the inodes or the space of a disk, and again if its member has freed some just then.
+    fn exhaust(&mut self, one: usize, fault: DiskFault) -> anyhow::Result<()> {
+        for _ in 1..EXHAUSTIONS_MAX {
+            self.take_rest(one, fault)?;
+            if self.expect_no_writes(one).is_ok() {
+                return Ok(());
+            }
+        }
+        self.take_rest(one, fault)?;
+        self.expect_no_writes(one)
+    }
+
+    fn take_rest(&mut self, one: usize, fault: DiskFault) -> anyhow::Result<()> {
+        match fault {
+            DiskFault::NoInodes => self.own_disks()?.take_inodes(one),
+            _ => self.own_disks()?.fill(one, 0),
+        }
     }
 
     /// Fails if the disk of a member still takes a new file of some size.
