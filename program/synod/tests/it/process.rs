@@ -39,11 +39,15 @@ fn the_allocator_has_the_purge_delay_that_the_program_replaces() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_command_under_a_lock_may_use_huge_pages() {
+fn a_command_under_a_lock_keeps_the_setting_for_huge_pages() {
     let machine = Machine::new();
     let _member = machine.serve("", "");
-    let status = machine.ok("synod lock name -- cat /proc/self/status");
-    assert!(status.contains("Pid:") && !status.contains("THP_enabled:\t0"), "{status}");
+    let setting = |script: &str| {
+        let status = machine.ok(script);
+        assert!(status.contains("Pid:"), "{status}");
+        status.lines().find(|line| line.starts_with("THP_enabled:")).map(str::to_owned)
+    };
+    assert_eq!(setting("synod lock name -- cat /proc/self/status"), setting("cat /proc/self/status"));
 }
 
 // Guarantee (configuration): An invalid command line gives the exit code 64.
