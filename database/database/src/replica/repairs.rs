@@ -329,6 +329,8 @@ impl Questions {
         let wake_at = self.advance(now, base, sharding, out).into_iter().chain(fetch_at).min();
         record_lost_keys(base, out);
         let damage = base.state.store.damage();
+        // A hold does not keep the history that the repair has given up.
+        base.state.compacting |= damage.has_compacted_gap && base.state.store.is_sweep_due();
         base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
         let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
         let has_ended = self.is_reported && !is_damaged;
@@ -434,6 +436,7 @@ impl Questions {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
+        let is_refused = asked.responses.values().all(|it| matches!(it, Some(Response::Lacking(_))));
         for (peer, response) in std::mem::take(&mut asked.responses) {
             let standing =
                 if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
@@ -441,7 +444,11 @@ impl Questions {
                 self.refusals.push((peer, standing));
             }
         }
-        base.state.store.postpone_repair();
+        if is_refused {
+            base.state.store.postpone_refused_repair();
+        } else {
+            base.state.store.postpone_repair();
+        }
         (self.asked, self.has_work) = (None, true);
         None
     }

@@ -1,8 +1,10 @@
-//! A replica waits at an entry for keys that the others have compacted, and fetches a snapshot.
+//! A replica needs data that the others have compacted. It fetches a snapshot for its keys, and the
+//! history that is held for a backup.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use synod_database::backup::{Record, RecordChange};
 use synod_database::raft::Entry;
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::{MemoryKv, Space, Span};
@@ -165,4 +167,46 @@ fn a_sweep_that_needs_the_lost_keys_rests_while_an_entry_waits() {
     group.wait(TICK * 30);
     assert!(group.replicas[0].is_compacting());
     assert!(group.damage().stalled_at.is_some());
+}
+
+/// The revision after which the backup of [`with_lost_held_history`] lacks the changes.
+const SAVED: i64 = 2;
+
+/// Three replicas that have compacted up to revision 5, and of which the first has lost all its
+/// changes. The first `holders` of them keep the history for a backup.
+fn with_lost_held_history(holders: usize) -> Group {
+    let mut replicas = Vec::from(MEMBERS.map(|id| open_member(id, MemoryKv::new())));
+    for (rank, replica) in replicas.iter_mut().enumerate() {
+        let holds_history = rank < holders;
+        let record = Record { line: 1, writer: 1, saved: SAVED, holds_history, ..Record::default() };
+        let mut entries = log()[..4].to_vec();
+        entries.push(entry(5, INTERNAL, Change::Backup(Box::new(RecordChange::Begin(record)))));
+        entries.push(entry(6, INTERNAL, Change::Store(Operation::Compact { revision: 5 })));
+        apply(replica, &entries);
+        while replica.idle(Mono::ZERO, &mut Output::default()) {}
+    }
+    replicas[0].engine_mut().damage_block(Space::Log, Span::ALL);
+    replicas[0].engine_mut().scrub();
+    Group { replicas, now: Mono::ZERO, was_unrepaired: false, silent: None }
+}
+
+#[test]
+fn history_that_is_held_for_a_backup_is_repaired_although_it_is_compacted() {
+    let mut group = with_lost_held_history(MEMBERS.len());
+    group.wait(TICK * 10);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+    assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(SAVED + 1));
+}
+
+#[test]
+fn held_history_is_given_up_only_when_every_member_has_said_that_it_lacks_it() {
+    let mut group = with_lost_held_history(1);
+    group.silent = Some(PEER);
+    group.wait(TICK * 100);
+    assert!(group.replicas[0].is_damaged());
+    assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(SAVED + 1));
+    group.silent = None;
+    group.wait(ONE_TRANSFER);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+    assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(5));
 }

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use super::{
     Direction, KvError, Space, Span,
     damage::{UNREADABLE, name_value},
-    successor,
     tree::Tree,
 };
 
@@ -42,7 +41,7 @@ impl Fault {
     }
 
     pub fn value(space: Space, key: Bytes, head_bytes: usize) -> Self {
-        let span = Span { end: Some(successor(&key)), start: key };
+        let span = Span::of_key(&key);
         Self { head_bytes: Some(head_bytes), ..Self::block(space, span) }
     }
 

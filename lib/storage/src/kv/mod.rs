@@ -138,6 +138,11 @@ impl Span {
     /// Every key there is.
     pub const ALL: Self = Self { start: Bytes::new(), end: None };
 
+    /// This key alone.
+    pub(crate) fn of_key(key: &Bytes) -> Self {
+        Self { start: key.clone(), end: Some(successor(key)) }
+    }
+
     /// All keys with this prefix.
     pub fn prefix(prefix: Bytes) -> Self {
         let mut end = prefix.to_vec();

@@ -64,7 +64,7 @@ impl<K: Kv> Store<K> {
         if matches!(self.overlay.newest(key, false), Ok(Some(_))) {
             return false;
         }
-        let span = Span { start: key.clone(), end: Some(successor(key)) };
+        let span = Span::of_key(key);
         let awaits_sweep = self.overlay.tombstones.first_overlapping(&span, 0).is_some();
         // Deletions are recorded only beside an original, and each further one begins a new list.
         let may_lack_records = self.overlay.engine.originals() != 1;

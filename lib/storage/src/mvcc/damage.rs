@@ -46,11 +46,12 @@ pub struct Damage {
     pub lacks_original: bool,
     /// Whether entries may be missing.
     pub has_gaps: bool,
-    /// Whether only compacted changes are missing. Nobody is asked before the sweep has passed.
+    /// Whether only compacted changes are missing. The sweep ends that, without another copy.
     pub awaits_sweep: bool,
     /// Whether any compacted changes are missing. No gap in the history is closed before theirs.
     pub has_compacted_gap: bool,
-    /// Whether compacted changes are missing, and a hold keeps the sweep from passing them.
+    /// Whether compacted changes are missing, and a hold keeps the sweep from passing them. They are
+    /// fetched meanwhile if another store has them.
     pub awaits_hold: bool,
     /// Whether nothing is left but the history of keys that were changed while they were missing.
     pub awaits_compaction: bool,

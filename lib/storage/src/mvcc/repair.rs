@@ -23,15 +23,18 @@
 //! No operation changes a key that is missing in a gap: it fails, because it cannot read the key.
 //! So the answer for an earlier revision is still right for these keys when it arrives.
 //!
-//! Compacted changes are not fetched. A gap among them becomes one in `Past` when the sweep has
-//! passed it, because from then on only pointers lead there.
+//! # Compacted history
+//! What a hold keeps for a backup, a standby or a copy is repaired like any other history
+//! (`retention.rs`). If no other store has it, it does not keep the later history from its repair,
+//! and is given up when that begins. Other compacted changes are not fetched. A gap among them
+//! becomes one in `Past` when the sweep has passed it, because from then on only pointers lead there.
 
 use std::ops::Bound;
 
 use bytes::Bytes;
 
 use super::{
-    Store, StoreError,
+    Revision, Store, StoreError,
     copy::CopiedChange,
     encoding::DecodeError,
     gaps::{Gaps, revision_of, revisions},
@@ -78,7 +81,7 @@ impl<K: Kv> Store<K> {
         if self.blocks != Blocks::Sound {
             return Ok(RepairStep::Idle);
         }
-        if self.repair.postponed.1 != self.state.compacted {
+        if self.repair.retried_at != self.state.compacted {
             self.retry_repairs(true);
         }
         let has_worked = self.repair.asked.is_some()
@@ -118,7 +121,7 @@ impl<K: Kv> Store<K> {
         while self.overlay.has_originals {
             match self.repair_step(&[Span::ALL]) {
                 Ok(RepairStep::Idle) => break,
-                Ok(RepairStep::Ask(_)) => self.postpone_repair(),
+                Ok(RepairStep::Ask(_)) => self.postpone_refused_repair(),
                 Ok(RepairStep::Worked) => {}
                 Err(error) if error.is_damage() && self.review_damage()? => {}
                 Err(error) if error.is_damage() => break,
@@ -146,11 +149,35 @@ impl<K: Kv> Store<K> {
             }
             Some(Question::Keys { span, .. }) => {
                 let gaps = self.overlay.gaps.of(Space::Current);
-                repair.postponed.0.extend(gaps.filter(|gap| gap.span.overlaps(&span)).cloned());
+                repair.postponed.extend(gaps.filter(|gap| gap.span.overlaps(&span)).cloned());
             }
-            Some(Question::Changes { .. }) => repair.postponed.0.extend(repair.fill.take().map(|it| it.gap)),
+            Some(Question::Changes { .. }) => repair.postponed.extend(repair.fill.take().map(|it| it.gap)),
             None => {}
         }
+    }
+
+    /// As [`Store::postpone_repair`], after every other store has said that it lacks the answer.
+    #[doc(hidden)]
+    pub fn postpone_refused_repair(&mut self) {
+        let repair = &self.repair;
+        let from = match repair.asked {
+            Some(Question::Changes { .. }) => repair.fill.as_ref().map(|fill| fill.from),
+            Some(Question::Versions(_)) => {
+                repair.walk.as_ref().filter(|walk| walk.after_step.is_some()).map(|walk| walk.from)
+            }
+            Some(Question::Keys { .. }) | None => None,
+        };
+        if from.is_some_and(|from| from < self.state.compacted) {
+            self.repair.lacks_held_history = true;
+            self.repair.asked = None;
+        } else {
+            self.postpone_repair();
+        }
+    }
+
+    /// The revision from which the repair restores the history.
+    pub(super) fn repaired_from(&self) -> Result<Revision, StoreError> {
+        if self.repair.lacks_held_history { Ok(self.state.compacted) } else { self.kept_from() }
     }
 
     /// Tries the postponed values again, which may have been overwritten or compacted. With
@@ -160,7 +187,9 @@ impl<K: Kv> Store<K> {
         self.repair.recheck_values();
         self.repair.reread_originals();
         if asks_again || self.overlay.has_originals {
-            self.repair.postponed = (Vec::new(), self.state.compacted);
+            self.repair.postponed.clear();
+            self.repair.retried_at = self.state.compacted;
+            self.repair.lacks_held_history = false;
         }
     }
 
@@ -169,7 +198,8 @@ impl<K: Kv> Store<K> {
     pub(super) fn add_past_gap(&mut self, span: Span) {
         self.overlay.gaps.add(Space::Past, span, 0);
         self.repair.walk = None;
-        self.repair.postponed.0.retain(|gap| gap.space != Space::Past);
+        self.repair.lacks_held_history = false;
+        self.repair.postponed.retain(|gap| gap.space != Space::Past);
     }
 
     /// Runs work that sees the entries as they are, gaps or not.
@@ -570,7 +600,7 @@ impl<K: Kv> Store<K> {
         self.counts.recount(&mut self.overlay, span);
         self.overlay.ignored = ignored;
         // The attachments and the history may have waited for these keys.
-        self.repair.postponed.0.retain(|gap| gap.space == Space::Current);
+        self.repair.postponed.retain(|gap| gap.space == Space::Current);
         self.walk_again_for_orphans();
     }
 
@@ -594,13 +624,15 @@ impl<K: Kv> Store<K> {
         if entries.is_empty() && has_all_keys {
             self.overlay.gaps.close(Space::LeaseKey, &Span::ALL);
         } else if entries.is_empty() {
-            self.repair.postponed.0.extend(self.overlay.gaps.of(Space::LeaseKey).cloned());
+            self.repair.postponed.extend(self.overlay.gaps.of(Space::LeaseKey).cloned());
         }
         Ok(true)
     }
 
     fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
         let State { compacted, swept, .. } = self.state;
+        let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
+        self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
         let passed = revisions(0, compacted.min(swept.main));
         let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
         if let Some(span) = first.filter(|span| !span.is_empty()) {
@@ -609,29 +641,33 @@ impl<K: Kv> Store<K> {
             return Ok(true);
         }
         // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
-        let live = Span { start: revisions(compacted, compacted).start, end: None };
-        let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&live));
+        let from = self.repaired_from()?;
+        let kept = Span { start: revisions(from, from).start, end: None };
+        let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&kept));
         let Some(gap) = first.filter(|gap| self.repair.is_due(gap) && self.overlay.tombstones.is_empty())
         else {
             return Ok(false);
         };
-        let changes = gap.span.intersection(&live);
+        let changes = gap.span.intersection(&kept);
+        // A peer has the pointers of all changes after its oldest revision.
+        let oldest_needed = from.max(revision_of(&changes.start) - 1);
         let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
-        let fill = fill.unwrap_or_else(|| Fill {
+        let mut fill = fill.unwrap_or_else(|| Fill {
             gap: gap.clone(),
+            from,
             next: changes.start.clone(),
             changes,
             keys: held.to_vec(),
         });
+        fill.from = from;
         let Some(keys) = fill.keys.first().cloned() else {
             self.overlay.gaps.close(Space::Log, &fill.changes);
-            // Other members must not copy compacted history from here, since it has a hole.
-            return self.record_base(&Span::ALL, compacted).map(|()| true);
+            return Ok(true);
         };
         let name = |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
         let rest = Span { start: fill.next.clone(), ..fill.changes.clone() };
         let (changes, known) = self.known(Space::Log, rest, name)?;
-        self.repair.asked = Some(Question::Changes { changes, keys, compacted, known });
+        self.repair.asked = Some(Question::Changes { changes, keys, compacted: oldest_needed, known });
         self.repair.fill = Some(fill);
         Ok(true)
     }
@@ -639,9 +675,13 @@ impl<K: Kv> Store<K> {
     fn take_changes(&mut self, changes: &Span, keys: &Span, answer: Answer) -> Result<bool, StoreError> {
         let answered = Answer { next: answer.keys_end.clone(), ..Answer::default() }.covered(keys);
         let Some((changes, answered)) = answer.covered(changes).zip(answered) else { return Ok(false) };
+        // A compaction or the end of a hold may have come since the question.
+        let from = self.repaired_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
+        // The earlier history may keep a hole. It must not be copied from here, and must not be
+        // filled later: the pointers into it are chosen now.
+        self.record_base(&Span::ALL, from)?;
         for (change, previous) in answer.changes {
-            // The sweep may have passed since the question.
-            if change.position.main >= self.state.compacted && answered.contains(&change.key) {
+            if change.position.main >= from && answered.contains(&change.key) {
                 self.restore_change(change, previous)?;
             }
         }

@@ -27,7 +27,7 @@ use super::{
     supply::{Supply, version_of},
     versions::{is_missing, written_version},
 };
-use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span, before, successor};
+use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span, before};
 
 /// The most spans in a list of lost keys.
 const LOST_SPANS_MAX: usize = 256;
@@ -91,7 +91,7 @@ impl<K: Kv> Store<K> {
         let rest = Span { start: from.clone(), end: None };
         let values = self.values.entries.range((Space::Current, from.clone())..(Space::Past, Bytes::new()));
         let values = values.map(|(_, key)| key).filter(|key| !gaps.contains(Space::Current, key));
-        let mut lost = Vec::from_iter(values.take(LOST_SPANS_MAX).map(span_of));
+        let mut lost = Vec::from_iter(values.take(LOST_SPANS_MAX).map(Span::of_key));
         lost.extend(gaps.of(Space::Current).map(|gap| gap.span.intersection(&rest)));
         lost.retain(|span| !span.is_empty());
         lost.sort_by(|one, other| one.start.cmp(&other.start));
@@ -260,7 +260,9 @@ impl<K: Kv> Store<K> {
                         });
                     }
                 }
-                Fate::Unknown if self.overlay.newest(key, false)?.is_none() => unknown.push(span_of(key)),
+                Fate::Unknown if self.overlay.newest(key, false)?.is_none() => {
+                    unknown.push(Span::of_key(key))
+                }
                 Fate::Unknown | Fate::Deleted => {}
             }
         }
@@ -331,8 +333,4 @@ impl<S: Reader> View<S> {
             Err(error) => Err(error),
         }
     }
-}
-
-fn span_of(key: &Bytes) -> Span {
-    Span { start: key.clone(), end: Some(successor(key)) }
 }

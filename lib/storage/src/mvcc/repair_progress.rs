@@ -15,8 +15,16 @@ pub(super) struct Repair {
     pub last_value: Option<(Space, Bytes)>,
     /// The damaged values for which no answer was to be had just now.
     pub unanswered: Vec<(Space, Bytes)>,
-    /// The gaps for which no answer was to be had, and the compacted revision at that time.
-    pub postponed: (Vec<Gap>, Revision),
+    /// The gaps for which no answer was to be had.
+    pub postponed: Vec<Gap>,
+    /// The compacted revision when they were last tried. A compaction may end their damage.
+    pub retried_at: Revision,
+    /// Whether all other stores have said that they lack some of the history that a hold keeps. The
+    /// repair then goes on with the history that is not compacted.
+    pub lacks_held_history: bool,
+    /// While `Log` has a gap, the revision below which the store gives no history to anybody. No
+    /// hold keeps the sweep from passing that part of the gap.
+    pub given_up_below: Revision,
     pub fill: Option<Fill>,
     /// The next key of the walk over `Current` for the attachments.
     pub next_attached: Bytes,
@@ -41,7 +49,9 @@ pub(super) struct PointerSearch {
 #[derive(Clone, Debug)]
 pub(super) struct Fill {
     pub gap: Gap,
-    /// The part of the gap that is not compacted, and its next key for the first of `keys`.
+    /// The revision from which the history will be whole.
+    pub from: Revision,
+    /// The part of the gap from there on, and its next key for the first of `keys`.
     pub changes: Span,
     pub next: Bytes,
     pub keys: Vec<Span>,
@@ -51,6 +61,8 @@ pub(super) struct Fill {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Walk {
     pub gaps: Vec<Gap>,
+    /// The revision from which the history will be whole. It never falls.
+    pub from: Revision,
     pub next: Bytes,
     /// Where it continues if the question about its present step is postponed.
     pub after_step: Option<Bytes>,
@@ -72,6 +84,6 @@ impl Repair {
     }
 
     pub fn is_due(&self, gap: &Gap) -> bool {
-        !self.postponed.0.contains(gap)
+        !self.postponed.contains(gap)
     }
 }

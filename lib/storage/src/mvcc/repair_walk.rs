@@ -1,14 +1,14 @@
 //! Closes the gaps of `Past` and `Milestone` with a walk over `Log` (`repair.rs`).
 //!
-//! The walk follows the pointer of every change that is not compacted. At its end it removes the
-//! *orphans* of `Log`: compacted versions that the sweep has left, because the changes that
-//! superseded them were lost. The quota would count them for ever. Orphans in `Past` stay, because
-//! they have no key by which to judge them. The quota does not count those.
+//! The walk follows the pointer of every change that is not compacted, or that a hold keeps. At its
+//! end it removes the *orphans* of `Log`: compacted versions that the sweep has left, because the
+//! changes that superseded them were lost. The quota would count them for ever. Orphans in `Past`
+//! stay, because they have no key by which to judge them. The quota does not count those.
 
 use bytes::Bytes;
 
 use super::{
-    Store, StoreError,
+    Revision, Store, StoreError,
     gaps::{Gap, revision_of, revisions},
     import::COMPACTED_VERSION,
     record::{LoggedChange, damaged, milestone_key},
@@ -32,14 +32,17 @@ impl<K: Kv> Store<K> {
         let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
         let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
-        let rest = Span { start: walk.next.clone().max(revisions(compacted, compacted).start), end: None };
+        // The history has a break before the `until` of a gap.
+        let from = gaps.iter().map(|gap| gap.until).fold(self.repaired_from()?, Revision::max);
+        walk.from = walk.from.max(from);
+        let rest = Span { start: walk.next.clone().max(revisions(walk.from, walk.from).start), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
         let (mut wanted, mut next) = (Vec::new(), None);
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             next = Some(successor(&change.log_key));
             if held.iter().any(|span| span.contains(&change.key)) {
-                wanted.extend(self.follow_pointer(&change)?);
+                wanted.extend(self.follow_pointer(&change, walk.from)?);
             }
             if wanted.len() == VERSIONS_MAX {
                 break;
@@ -47,7 +50,7 @@ impl<K: Kv> Store<K> {
         }
         match next {
             None if walk.is_complete => self.end_walk(walk, held)?,
-            None => self.repair.postponed.0.extend(gaps),
+            None => self.repair.postponed.extend(gaps),
             Some(next) => {
                 // After an answer the step is repeated, for what that has left out.
                 (walk.next, walk.after_step) =
@@ -59,16 +62,20 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
-    /// Restores the milestone of a change. Returns its previous version if that is missing.
-    fn follow_pointer(&mut self, change: &LoggedChange) -> Result<Option<Wanted>, StoreError> {
+    /// Restores the milestone of a change. Returns its previous version if that is missing, and
+    /// belongs to the history from revision `from` on.
+    fn follow_pointer(
+        &mut self,
+        change: &LoggedChange,
+        from: Revision,
+    ) -> Result<Option<Wanted>, StoreError> {
         let Some(pointer) = change.previous else { return Ok(None) };
         let (milestone, at) = (milestone_key(&change.key, change.position), pointer.position.key());
         if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
             self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
         }
         let space = if pointer.in_past { Space::Past } else { Space::Log };
-        let is_needed =
-            change.position.main > self.state.compacted || revision_of(&at) == change.position.main;
+        let is_needed = change.position.main > from || revision_of(&at) == change.position.main;
         let is_missing = is_needed
             && pointer != COMPACTED_VERSION
             && self.overlay.gaps.contains(Space::Past, &at)
@@ -80,9 +87,9 @@ impl<K: Kv> Store<K> {
 
     /// Removes the next orphans, and closes the walk's gaps after the last one.
     fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
-        // The walk has restored nothing that only compacted history needs, so no hold can use that.
-        self.record_base(&Span::ALL, self.state.compacted)?;
-        // Other gaps hide the versions at the compacted revision. They would also put off the count
+        // The walk has restored nothing that only earlier history needs, so no hold can use that.
+        self.record_base(&Span::ALL, walk.from)?;
+        // Other gaps hide the versions at that revision. They would also put off the count
         // that has to follow the removal.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
         self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
@@ -116,7 +123,7 @@ impl<K: Kv> Store<K> {
             if !held.iter().any(|span| span.contains(&key)) {
                 continue;
             }
-            let found = self.overlay.live().without_values(|reader| version_at(reader, &key, compacted));
+            let found = self.overlay.live().without_values(|reader| version_at(reader, &key, walk.from));
             if found.is_ok_and(|found| found.is_none_or(|version| version.position != position)) {
                 self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
             }

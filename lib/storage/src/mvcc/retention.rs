@@ -38,10 +38,30 @@ impl<K: Kv> Store<K> {
         self.sweep_end() <= self.state.compacted
     }
 
+    /// Whether [`Store::compact_step`] has compacted changes to visit.
+    #[doc(hidden)]
+    pub fn is_sweep_due(&self) -> bool {
+        self.state.swept.main < self.sweep_end()
+    }
+
+    /// The oldest revision from which the store is to keep the history of all its keys. It is the
+    /// compacted one, unless there is a hold.
+    pub(super) fn kept_from(&self) -> Result<Revision, StoreError> {
+        let held = self.sweep_end().min(self.state.compacted);
+        Ok(bases(&self.overlay)?.into_iter().map(|(_, base)| base).fold(held, Revision::max))
+    }
+
+    /// The revision below which no key has a history, as far as that was recorded; otherwise 0.
+    pub(super) fn base_of_all(&self) -> Result<Revision, StoreError> {
+        let found = bases(&self.overlay)?.into_iter().find(|(span, _)| *span == Span::ALL);
+        Ok(found.map_or(0, |(_, base)| base))
+    }
+
     /// The first revision that the sweep must not visit.
     pub(super) fn sweep_end(&self) -> Revision {
         // A revision that is swept in part is of no use to anybody.
-        let hold = self.sweep_holds.values().min().map(|hold| self.state.oldest().max(*hold));
+        let usable = self.state.oldest().max(self.repair.given_up_below);
+        let hold = self.sweep_holds.values().min().map(|hold| usable.max(*hold));
         hold.filter(|hold| *hold < self.state.compacted).unwrap_or(self.state.compacted + 1)
     }
 

@@ -13,7 +13,7 @@ use super::{
     execute::holds_for,
     record::{Position, Version},
 };
-use crate::kv::{Span, successor};
+use crate::kv::Span;
 
 /// A read, a put or a deletion within an operation.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ impl Step<'_> {
     pub fn span(&self) -> Span {
         match self {
             Step::Range(request) => request.range.span(),
-            Step::Put(put) => Span { start: put.key.clone(), end: Some(successor(&put.key)) },
+            Step::Put(put) => Span::of_key(&put.key),
             Step::Delete(delete) => delete.range.span(),
         }
     }

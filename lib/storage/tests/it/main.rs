@@ -9,6 +9,7 @@ mod originals;
 mod quota;
 mod repair;
 mod repair_from_copy;
+mod repair_held;
 mod spans;
 mod store_model;
 mod strategies;

@@ -76,12 +76,16 @@ pub fn repair_step<K: Kv>(store: &mut Store<K>, peer: Option<&Store<MemoryKv>>) 
             return true;
         }
     }
-    store.postpone_repair();
+    if peer.is_some() {
+        store.postpone_refused_repair();
+    } else {
+        store.postpone_repair();
+    }
     true
 }
 
 /// Repairs and sweeps until no damage is known.
-fn repair<K: Kv>(store: &mut Store<K>, peer: &mut Store<MemoryKv>) {
+pub fn repair<K: Kv>(store: &mut Store<K>, peer: &mut Store<MemoryKv>) {
     sweep(peer, 100);
     for round in 0..2_000 {
         if !repair_step(store, Some(peer)) {
@@ -204,7 +208,7 @@ fn run<K: Kv>(
     restored + store.take_restored()
 }
 
-fn harm_in_memory(store: &mut Store<MemoryKv>, random: &mut Random) {
+pub fn harm_in_memory(store: &mut Store<MemoryKv>, random: &mut Random) {
     let space = Space::ALL[if random.one_in(2) { random.below(3) } else { random.below(8) } as usize];
     let entries = store.engine().scan_heads(space, Span::ALL, Direction::Forward).map_while(Result::ok);
     let keys = Vec::from_iter(entries.map(|(key, _)| key));

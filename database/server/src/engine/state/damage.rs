@@ -203,6 +203,8 @@ fn describe(report: &DamageReport) -> Option<String> {
         count => format!("the disk has lost {}, and {} more", damage.first, count - 1),
     };
     let stalled = report.stalled_at.map(|entry| format!(", and {entry} waits for that")).unwrap_or_default();
+    let awaits_hold =
+        damage.awaits_hold && damage.newest == 0 && !damage.has_bad_blocks && report.stalled_at.is_none();
     let next = match (report.is_unrepaired, report.is_last_copy) {
         _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
         _ if report.is_being_replaced => "The store is being replaced by that of a sound member",
@@ -223,6 +225,11 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
+        _ if awaits_hold => {
+            "The newest versions are sound, and this history is compacted. Unless another member or its file \
+             gives it back, the repair waits until no standby, backup or copy of a shard needs it: let these \
+             catch up"
+        }
         (true, true) if is_only_past(report) && damage.awaits_compaction && report.is_follower => {
             "The newest versions are sound, but keys were changed while they could not be read, so only a \
              compaction ends this. It comes from the cluster that this one follows"
@@ -237,10 +244,6 @@ fn describe(report: &DamageReport) -> Option<String> {
         }
         (false, _) if damage.has_bad_blocks => {
             "It is being examined. If this lasts, the member cannot make a store without that block: check the disk"
-        }
-        (false, _) if damage.awaits_hold && damage.newest == 0 && report.stalled_at.is_none() => {
-            "The newest versions are sound. The repair waits until a standby, a backup or a copy of a shard no \
-             longer needs the compacted history: let these catch up"
         }
         (false, true) => "It is being examined",
         (false, false) => "It is being repaired",
@@ -347,7 +350,10 @@ mod tests {
         report.damage.history = 1;
         assert!(describe(&report).unwrap().ends_with("It is being repaired"));
         report.damage.awaits_hold = true;
-        assert!(describe(&report).unwrap().contains("waits until a standby"));
+        assert!(describe(&report).unwrap().contains("waits until no standby"));
+        report.is_unrepaired = true;
+        report.is_last_copy = true;
+        assert!(describe(&report).unwrap().contains("waits until no standby"), "no compaction would help");
     }
 
     #[test]
