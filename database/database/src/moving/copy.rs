@@ -142,7 +142,7 @@ impl<H: Host> Leader<'_, H> {
                 .watched_at
                 .is_none_or(|at| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS)
             {
-                self.check_same_history().await?;
+                self.look_for_other_history().await?;
                 attempts.watched_at = Some(self.host.now());
             }
             let text = format!(

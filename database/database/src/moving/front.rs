@@ -227,6 +227,11 @@ async fn repeat_here(
         let step = match (operation, &executed.outcome) {
             _ if state.handovers != sent.handovers || state.phase.passes_reads_on() => return Ok(()),
             (_, &Outcome::LeaseGrant { id, ttl_seconds }) => Step::Leases(vec![(id, Some(ttl_seconds))]),
+            // The copy has the deletions by now, so these keys are of a later lease or of another
+            // history. The leader finds out which.
+            (&Operation::LeaseRevoke { id }, _) if host.view()?.first_lease_key(id, &[])?.is_some() => {
+                return Ok(());
+            }
             (&Operation::LeaseRevoke { id }, _) => Step::Leases(vec![(id, None)]),
             (&Operation::Compact { revision }, _) => Step::Mirror { revision, operation: operation.clone() },
             _ => return Ok(()),

@@ -5,20 +5,34 @@
 //! and nothing is taken from the source or given up while it stands. A standby goes on serving its
 //! own state, and takes the note back when its primary shows that history again. In a move from
 //! etcd the copy becomes stale, because the clients must see what etcd has.
+//!
+//! Leases, compactions and users do not come with the feed, which may notice another history later
+//! than they arrive. So they are read first, and taken only after a new watch has been compared.
 
 use std::collections::BTreeMap;
 
 use futures_util::FutureExt as _;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, KeyRange, KeyValue, RangeRequest, Revision, View};
+use synod_storage::mvcc::{KeyChange, KeyRange, KeyValue, RangeRequest, Revision, StoreError, View};
 
 use super::feedback::history;
-use super::host::{Changes as _, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, race};
+use super::host::{Changes, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, race};
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
 
 /// A tenth of the usual bump of a restore. etcd needs an hour of its highest load for as many.
 const BUMP_MIN: Revision = 100_000_000;
+/// The units of time for which a new watch may be silent, if the source has something to send.
+const WATCH_SILENCE_UNITS: u32 = 3;
+
+/// How a new watch has ended that has shown no other history.
+#[derive(PartialEq)]
+enum Inquiry {
+    /// The source has shown all that it can.
+    Answered,
+    /// It has changes to send, and none has arrived.
+    Unanswered,
+}
 
 /// What the changes of one revision show about two histories.
 enum Overlap {
@@ -84,17 +98,63 @@ impl<H: Host> Leader<'_, H> {
         )
     }
 
-    /// Fails if a new watch shows another history. One that sends nothing for a unit of time does
-    /// not.
-    pub async fn check_same_history(&self) -> Result<(), MoveError> {
-        let revision = self.source_revision().await.and_then(|_| self.progress())?.revision;
+    /// Fails unless a new watch shows the same history, as far as the source can still show it.
+    /// What was read from the source before may then be taken.
+    pub async fn confirm_same_history(&self) -> Result<(), MoveError> {
+        if self.inquire().await? == Inquiry::Unanswered {
+            return Err(MoveError::Unavailable(format!(
+                "a new watch of {} sends nothing, so it may have another history than the copy",
+                self.name()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Fails if a new watch fails or shows another history. A silent one passes, because the source
+    /// may need long for a copy that is far behind.
+    pub async fn look_for_other_history(&self) -> Result<(), MoveError> {
+        self.inquire().await.map(drop)
+    }
+
+    /// Compares the copy's last revision with the first changes of a new watch.
+    async fn inquire(&self) -> Result<Inquiry, MoveError> {
+        let found = self.source_revision().await?;
+        let revision = self.progress()?.revision;
+        if revision <= 1 {
+            // Every history begins so, with no changes.
+            self.check_witness().await?;
+            return self.check_not_parted().map(|()| Inquiry::Answered);
+        }
+        // etcd may omit the deletions at its compacted revision, and then has nothing to send.
+        let may_be_silent = found <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
         self.check_witness().await?;
-        match race(watch.next().map(Result::ok), self.host.sleep(self.host.config().unit).map(|()| None))
-            .await
-        {
-            Some(changes) => self.check_overlap(revision, &changes),
-            None => Ok(()),
+        let units = if may_be_silent { 1 } else { WATCH_SILENCE_UNITS };
+        let changes = match self.first_changes(&mut watch, units).await {
+            Some(Err(MoveError::Store(StoreError::Compacted { compacted, .. }))) => {
+                self.check_not_bumped(compacted)?;
+                Vec::new()
+            }
+            Some(changes) => changes?,
+            None if may_be_silent => Vec::new(),
+            None => return Ok(Inquiry::Unanswered),
+        };
+        self.check_overlap(revision, &changes).map(|()| Inquiry::Answered)
+    }
+
+    /// Returns `None` once a watch has received no bytes for so many units of time.
+    async fn first_changes(
+        &self,
+        watch: &mut impl Changes,
+        units: u32,
+    ) -> Option<Result<Vec<KeyChange>, MoveError>> {
+        loop {
+            let before = watch.received_bytes();
+            let silence = self.host.sleep(self.host.config().unit * units).map(|()| None);
+            let changes = race(watch.next().map(Some), silence).await;
+            if changes.is_some() || watch.received_bytes() == before {
+                return changes;
+            }
         }
     }
 

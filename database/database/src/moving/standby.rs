@@ -74,17 +74,23 @@ impl<H: Host> Leader<'_, H> {
 
     /// Copies the primary's leases and compactions, and records up to when the copy is complete.
     pub async fn follow_primary(&self, epoch: u32) -> Result<(), MoveError> {
-        let (own, began, at) = (self.own_leases()?, self.host.now(), self.host.unix_seconds());
-        let revision = self.progress()?.revision;
+        let own = self.lease_baseline()?;
+        let began = self.host.now();
+        let at = self.host.unix_seconds();
         let reached = async {
             let primary = self.exchange(epoch, &[], true).await?;
-            self.check_not_behind(primary.revision, revision)?;
+            self.check_not_behind(primary.revision, own.revision)?;
             self.reach(primary.revision).await?;
             Ok((primary, self.host.now().since(began)))
         };
         let ((primary, lag), ()) = try_join(reached, self.renew_witness()).await?;
-        self.set_leases(epoch, &own, &primary.leases).await?;
-        if primary.compacted > self.progress()?.compacted {
+        let has_compacted = primary.compacted > self.progress()?.compacted;
+        if has_compacted || primary.leases != own.leases {
+            // The witness is also in a copy of the disks that lacks only later changes.
+            self.confirm_same_history().await?;
+        }
+        self.adopt_leases(epoch, &own, primary.leases).await?;
+        if has_compacted {
             self.compact(primary.compacted).await?;
         }
         self.commit(&[Step::Complete(at, lag)]).await

@@ -2,6 +2,7 @@
 //! once in thousands of runs, and a seed loses them with any change of the timing.
 
 mod costs;
+mod other_history;
 mod primary;
 
 use std::cell::{Cell, RefCell};

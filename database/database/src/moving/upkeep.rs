@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
-use synod_storage::mvcc::{LeaseId, Operation, Revision};
+use synod_storage::mvcc::{KeyRange, LeaseId, Operation, RangeRequest, Revision};
 
 use super::host::{Host, MoveError, Source as _, SourceHash, SourceStatus, propose, race};
 use super::leader::{LONG_REST_FACTOR, Leader};
@@ -19,6 +19,13 @@ pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
+
+/// What the copy has had before the source was asked for its leases.
+pub(super) struct LeaseBaseline {
+    pub revision: Revision,
+    /// The leases, with their seconds to live.
+    pub leases: BTreeMap<LeaseId, i64>,
+}
 
 /// The member id under which the source is fenced in an epoch.
 pub(super) fn fence(state: &MoveState, epoch: u32) -> u64 {
@@ -84,11 +91,11 @@ impl<H: Host> Leader<'_, H> {
             return self.follow_primary(epoch).await;
         }
         // The own ones come first, so that a lease that was just granted does not count as ended.
-        let own = self.own_leases()?;
+        let own = self.lease_baseline()?;
         let mut theirs = BTreeMap::new();
         let mut unknown = Vec::new();
         for id in self.source().leases().await? {
-            match own.get(&id) {
+            match own.leases.get(&id) {
                 None | Some(&UNKNOWN_TTL) => unknown.push(id),
                 Some(ttl) => drop(theirs.insert(id, *ttl)),
             }
@@ -98,27 +105,58 @@ impl<H: Host> Leader<'_, H> {
             let found = try_join_all(requests).await?;
             theirs.extend(ids.iter().zip(found).filter_map(|(id, lease)| Some((*id, lease?.0))));
         }
-        if own != theirs {
+        if own.leases != theirs {
             // The keys of an ended lease go before it.
             self.catch_up().await?;
-            if self.has_keys_of(own.keys().filter(|id| !theirs.contains_key(id)))? {
-                // etcd may have been replaced, and the feed may not have noticed that yet.
-                self.check_same_history().await?;
+            self.confirm_same_history().await?;
+            if own.leases.keys().any(|id| !theirs.contains_key(id)) {
+                // A client may have used an id again meanwhile, and have its acknowledgement.
+                for id in self.source().leases().await? {
+                    if let Some(ttl) = own.leases.get(&id) {
+                        theirs.entry(id).or_insert(*ttl);
+                    }
+                }
             }
-            self.set_leases(epoch, &own, &theirs).await?;
+            self.adopt_leases(epoch, &own, theirs).await?;
         }
         self.follow_compactions().await
     }
 
-    /// Whether this cluster has a key with one of these leases.
-    fn has_keys_of<'l>(&self, leases: impl Iterator<Item = &'l LeaseId>) -> Result<bool, MoveError> {
+    pub fn lease_baseline(&self) -> Result<LeaseBaseline, MoveError> {
         let view = self.host.view()?;
-        for id in leases {
-            if !view.lease_keys(*id)?.is_empty() {
-                return Ok(true);
+        Ok(LeaseBaseline { revision: view.revision(), leases: view.leases()?.into_iter().collect() })
+    }
+
+    /// Takes the source's leases, except those of which the copy has had news since `own`.
+    pub async fn adopt_leases(
+        &self,
+        epoch: u32,
+        own: &LeaseBaseline,
+        mut theirs: BTreeMap<LeaseId, i64>,
+    ) -> Result<(), MoveError> {
+        let present = self.own_leases()?;
+        theirs.retain(|id, _| present.contains_key(id) || !own.leases.contains_key(id));
+        for (id, ttl) in &present {
+            let has_changed = own.leases.get(id) != Some(ttl);
+            let stays = if theirs.contains_key(id) {
+                has_changed && *ttl != UNKNOWN_TTL
+            } else {
+                has_changed || self.has_key_since(*id, own.revision)?
+            };
+            if stays {
+                theirs.insert(*id, *ttl);
             }
         }
-        Ok(false)
+        self.set_leases(epoch, &present, &theirs).await
+    }
+
+    /// Whether a lease has a key that was put after a revision. One key tells whether its id was
+    /// used again, because the end of the earlier lease has deleted all others.
+    fn has_key_since(&self, id: LeaseId, revision: Revision) -> Result<bool, MoveError> {
+        let view = self.host.view()?;
+        let Some(key) = view.first_lease_key(id, &[])? else { return Ok(false) };
+        let request = RangeRequest { range: KeyRange::key(key), keys_only: true, ..RangeRequest::default() };
+        Ok(view.range(&request)?.kvs.iter().any(|kv| kv.mod_revision > revision))
     }
 
     /// The leases of this cluster, with their seconds to live.
@@ -147,7 +185,7 @@ impl<H: Host> Leader<'_, H> {
             *if self.source().is_compacted(middle).await? { &mut gone } else { &mut kept } = middle;
         }
         // The compaction of another history must not remove the past of this one.
-        self.check_same_history().await?;
+        self.confirm_same_history().await?;
         self.compact(kept).await
     }
 
@@ -166,7 +204,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
         let epoch = self.progress()?.state.epoch;
         if self.have_users_changed().await?.unwrap_or(if_unknown) {
-            // The users of another history must not guard the last copy of this one.
+            // If this fails, the source is spared a snapshot.
             match self.progress()?.state.phase {
                 Phase::Following if self.is_standby() => {
                     self.catch_up().await?;
@@ -175,6 +213,14 @@ impl<H: Host> Leader<'_, H> {
                 _ => self.check_copy_is_spare().await?,
             }
             let users = self.source().snapshot().await?.users;
+            // The users of another history must not guard the last copy of this one.
+            let state = self.progress()?.state;
+            if state.phase.at_rest() == Phase::Following {
+                self.confirm_same_history().await?;
+            } else if state.is_whole() {
+                // Requests wait for the users, so a copy that is far behind must get them too.
+                self.look_for_other_history().await?;
+            }
             propose(self.host, epoch, &[Step::Users(users)]).await?;
         }
         Ok(())
@@ -214,6 +260,9 @@ impl<H: Host> Leader<'_, H> {
         }
         let may_be_foreign = own.state.forced_at.is_some() && own.state.equal.is_none();
         if is_known && compacted > own.compacted && !may_be_foreign {
+            if state.phase.source_leads() {
+                self.confirm_same_history().await?;
+            }
             self.compact(compacted).await?;
         }
         let view = self.host.view()?;
@@ -227,7 +276,7 @@ impl<H: Host> Leader<'_, H> {
         if !self.host.has_hash(view, hash).await? {
             if state.phase.source_leads() {
                 // A copy that merely differs is given up, and that of a lost history must not be.
-                self.check_same_history().await?;
+                self.look_for_other_history().await?;
             }
             return Err(MoveError::Diverged(format!(
                 "the hashes of {name} and this cluster differ at revision {revision}"

@@ -6,35 +6,45 @@ use bytes::Bytes;
 use synod_storage::mvcc::{Events, Store};
 
 use super::super::feedback::{Feedback, history};
+use super::super::host::Asked;
 use super::*;
 
 const REQUEST_BYTES_MAX: usize = 1_000;
 
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Link {
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) enum Link {
     #[default]
     Fast,
     /// Watches receive bytes, but never a whole revision.
     Slow,
     /// Watches receive nothing.
     Silent,
+    /// Watches fail before their first revision.
+    Broken,
 }
 
-struct Costly {
+pub(super) struct Costly {
     store: Rc<RefCell<Store<MemoryKv>>>,
     link: Link,
     watches: Cell<u32>,
     /// Whether the snapshot, which is that of an empty store, has arrived.
-    is_downloaded: Cell<bool>,
+    pub is_downloaded: Cell<bool>,
+    pub users_version: Cell<AuthVersion>,
 }
 
 impl Costly {
-    fn new(link: Link) -> Costly {
+    pub fn new(link: Link) -> Costly {
         let store = Rc::new(RefCell::new(Store::open(MemoryKv::new()).unwrap()));
-        Costly { store, link, watches: Cell::default(), is_downloaded: Cell::default() }
+        Costly {
+            store,
+            link,
+            watches: Cell::default(),
+            is_downloaded: Cell::default(),
+            users_version: Cell::default(),
+        }
     }
 
-    fn apply(&self, operation: &Operation) -> Answer<Executed> {
+    pub fn apply(&self, operation: &Operation) -> Answer<Executed> {
         let mut store = self.store.borrow_mut();
         let index = store.applied_index() + 1;
         let applied = store.apply(index, operation, Events::Skip)?;
@@ -81,10 +91,11 @@ impl Source for Costly {
         pending().await
     }
     async fn hash(&self) -> Answer<SourceHash> {
-        pending().await
+        let store = self.store.borrow();
+        Ok(SourceHash { cluster_id: 1, hash: 0, revision: store.revision(), compacted: store.compacted() })
     }
     async fn users_version(&self) -> Answer<Option<AuthVersion>> {
-        Etcd.users_version().await
+        Ok(Some(self.users_version.get()))
     }
     async fn snapshot(&self) -> Answer<Snapshot<NoChanges>> {
         poll_fn(|_| if self.is_downloaded.get() { Poll::Ready(()) } else { Poll::Pending }).await;
@@ -96,14 +107,22 @@ impl Source for Costly {
         Ok(Watch { store: Rc::clone(&self.store), link: self.link, next: from, received: 0 })
     }
     async fn exchange(&self, _: Exchange) -> Answer<Primary> {
-        pending().await
+        let view = self.store.borrow().view();
+        Ok(Primary {
+            revision: view.revision(),
+            compacted: view.compacted(),
+            hash: 0,
+            leases: view.leases()?.into_iter().collect(),
+            fence: None,
+            asked: Asked::default(),
+        })
     }
     async fn other_clients(&self) -> Answer<Vec<String>> {
         Ok(Vec::new())
     }
 }
 
-struct NoChanges;
+pub(super) struct NoChanges;
 
 impl Changes for NoChanges {
     async fn next(&mut self) -> Answer<Vec<KeyChange>> {
@@ -111,7 +130,7 @@ impl Changes for NoChanges {
     }
 }
 
-struct Watch {
+pub(super) struct Watch {
     store: Rc<RefCell<Store<MemoryKv>>>,
     link: Link,
     next: Revision,
@@ -120,6 +139,9 @@ struct Watch {
 
 impl Changes for Watch {
     async fn next(&mut self) -> Answer<Vec<KeyChange>> {
+        if self.link == Link::Broken {
+            return Err(MoveError::Unavailable("the watch has ended".to_owned()));
+        }
         poll_fn(|_| {
             let view = self.store.borrow().view();
             self.received += u64::from(self.link == Link::Slow);
@@ -140,7 +162,7 @@ impl Changes for Watch {
     }
 }
 
-fn put(key: String, lease: LeaseId) -> Operation {
+pub(super) fn put(key: String, lease: LeaseId) -> Operation {
     Operation::Put(PutRequest { key: key.into(), lease, ..PutRequest::default() })
 }
 
@@ -294,22 +316,4 @@ fn a_stale_copy_is_not_given_up_for_another_history() {
     }
     member.run(pin!(copy::run(&member)));
     assert!(member.progress().state.parting().is_some_and(|it| it.contains("revision 2 a second time")));
-}
-
-// Guarantee (cluster): A copy keeps its leases and its history if etcd was replaced a moment ago.
-#[test]
-fn the_leases_and_compactions_of_another_history_are_not_copied() {
-    for has_lease in [true, false] {
-        let member = Member::following_source(Costly::new(Link::Fast));
-        for revision in 2..=3 {
-            let operation = put("own".to_owned(), if has_lease { LEASE.0 } else { 0 });
-            member.step(Step::Mirror { revision, operation });
-            member.source.apply(&put("other".to_owned(), 0)).unwrap();
-        }
-        member.source.apply(&Operation::Compact { revision: 3 }).unwrap();
-        let result = member.run(pin!(member.leader().follow_leases_and_compactions()));
-        assert!(matches!(result, Some(Err(MoveError::Parted(_)))), "{result:?}");
-        assert_eq!(member.leader().own_leases().unwrap().len(), usize::from(has_lease));
-        assert!(member.view().unwrap().compacted() < 3);
-    }
 }

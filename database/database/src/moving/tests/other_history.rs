@@ -1,0 +1,139 @@
+//! What a copy takes from its source beside the feed, which may notice another history only later.
+
+use super::costs::{Costly, Link, put};
+use super::*;
+
+const GRANT: Operation = Operation::LeaseGrant { id: LEASE.0, ttl_seconds: LEASE.1 };
+
+impl Member<Costly> {
+    /// A copy that has the lease, beside an empty source.
+    fn with_lease(link: Link, is_standby: bool) -> Self {
+        let member = Member::beside(Costly::new(link));
+        let users = Default::default();
+        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 0, users, is_standby });
+        member.step(Step::Base { page: 0, changes: Vec::new() });
+        member.enter(Phase::Following);
+        member.step(Step::Leases(vec![(LEASE.0, Some(LEASE.1))]));
+        member
+    }
+
+    /// Makes two revisions, and other ones at the source. The copy's keys have this lease.
+    fn part(&self, lease: LeaseId) {
+        for revision in 2..=3 {
+            self.step(Step::Mirror { revision, operation: put("own".to_owned(), lease) });
+            self.source.apply(&put("other".to_owned(), 0)).unwrap();
+        }
+    }
+
+    fn has_lease(&self) -> bool {
+        self.leader().own_leases() == Ok([LEASE].into())
+    }
+
+    fn follow_leases_and_compactions(&self) -> Option<Answer<()>> {
+        self.run(pin!(self.leader().follow_leases_and_compactions()))
+    }
+}
+
+/// Runs a check at a copy and at a standby, with each kind of watch.
+fn with_every_watch(check: impl Fn(&Member<Costly>) -> Option<Answer<()>>) {
+    for is_standby in [false, true] {
+        for link in [Link::Fast, Link::Silent, Link::Broken] {
+            let result = check(&Member::with_lease(link, is_standby));
+            let is_expected = match &result {
+                Some(Err(MoveError::Parted(_))) => link == Link::Fast,
+                Some(Err(MoveError::Unavailable(_))) => link != Link::Fast,
+                _ => false,
+            };
+            assert!(is_expected, "{result:?} with the link {link:?}, as a standby: {is_standby}");
+        }
+    }
+}
+
+// Guarantee (cluster): A copy keeps its leases if its source was replaced a moment ago, also while
+// watches fail or are slow.
+#[test]
+fn the_leases_of_another_history_are_not_copied() {
+    for lease_of_keys in [LEASE.0, 0] {
+        with_every_watch(|member| {
+            member.part(lease_of_keys);
+            let result = member.follow_leases_and_compactions();
+            assert!(member.has_lease());
+            result
+        });
+    }
+}
+
+// Guarantee (cluster): A copy keeps its history if a source that was just replaced compacts.
+#[test]
+fn the_compactions_of_another_history_are_not_copied() {
+    for is_compared in [false, true] {
+        with_every_watch(|member| {
+            member.part(0);
+            member.source.apply(&GRANT).unwrap();
+            member.source.apply(&Operation::Compact { revision: 2 }).unwrap();
+            let result = if is_compared {
+                member.run(pin!(member.leader().prove_equality().map(|hash| hash.map(drop))))
+            } else {
+                member.follow_leases_and_compactions()
+            };
+            assert_eq!(member.progress().compacted, 0);
+            result
+        });
+    }
+}
+
+#[test]
+fn the_users_of_another_history_are_not_copied() {
+    with_every_watch(|member| {
+        member.part(0);
+        member.source.users_version.set(AuthVersion { enabled: true, revision: 5 });
+        member.source.is_downloaded.set(true);
+        member.run(pin!(member.leader().follow_users(false)))
+    });
+}
+
+#[test]
+fn a_revocation_in_another_history_leaves_the_lease_of_a_key() {
+    let member = Member::with_lease(Link::Fast, false);
+    member.part(LEASE.0);
+    member.source.apply(&GRANT).unwrap();
+    let revocation = Operation::LeaseRevoke { id: LEASE.0 };
+    let result = member.run(pin!(front::change(&member, &revocation, || Ok(()))));
+    assert!(matches!(result, Some(Ok(Some(_)))), "{result:?}");
+    assert!(member.has_lease());
+}
+
+/// etcd may omit the deletions at its compacted revision.
+#[test]
+fn a_source_with_nothing_to_send_is_believed() {
+    let member = Member::with_lease(Link::Silent, false);
+    let deletion = Operation::Delete(DeleteRequest { range: KeyRange::key("k"), prev_kv: false });
+    for (revision, operation) in (2..).zip([put("k".to_owned(), 0), deletion]) {
+        member.source.apply(&operation).unwrap();
+        member.step(Step::Mirror { revision, operation });
+    }
+    member.source.apply(&Operation::Compact { revision: 3 }).unwrap();
+    assert_eq!(member.follow_leases_and_compactions(), Some(Ok(())));
+    assert!(!member.has_lease());
+    assert_eq!(member.progress().compacted, 3);
+}
+
+#[test]
+fn a_lease_whose_id_is_used_again_after_the_question_stays() {
+    for (is_standby, lease_of_key) in [(false, 0), (false, LEASE.0), (true, LEASE.0)] {
+        let member = Member::with_lease(Link::Fast, is_standby);
+        let operations = [put("before".to_owned(), 0), put("after".to_owned(), lease_of_key)];
+        member.source.apply(&operations[0]).unwrap();
+        let leader = member.leader();
+        let mut round = pin!(leader.follow_leases_and_compactions());
+        assert_eq!(member.run(round.as_mut()), None);
+
+        member.source.apply(&GRANT).unwrap();
+        member.source.apply(&operations[1]).unwrap();
+        for (revision, operation) in (2..).zip(operations) {
+            member.step(Step::Mirror { revision, operation });
+        }
+        assert_eq!(member.run(round), Some(Ok(())));
+        assert!(member.has_lease());
+    }
+}
