@@ -184,6 +184,10 @@ impl Judge {
             let property = if etcd.is_replaced { LAST_COPY } else { EQUAL_COPY };
             require!(self.has_keys(&self.view), property, "the copy has other keys at revision {revision}");
         }
+        if etcd.is_replaced {
+            // The copy has to be fit to lead, whether or not the operator gets to force it.
+            self.check_leases_of_keys()?;
+        }
         self.last_whole = revision;
         Ok(())
     }
@@ -307,6 +311,10 @@ impl Judge {
             let [own, theirs] = [&self.view, &etcd.agreed.view].map(|it| it.leases().expect(IN_MEMORY));
             require!(own == theirs, LEASES, "Synod takes over the leases {own:?}, and etcd has {theirs:?}");
         }
+        self.check_leases_of_keys()
+    }
+
+    fn check_leases_of_keys(&self) -> Verdict {
         for KeyValue { key, lease, .. } in keys(&self.view, KeyRange::all()) {
             let exists = || self.view.lease_ttl_seconds(lease).expect(IN_MEMORY).is_some();
             let is_attached = || self.view.lease_keys(lease).expect(IN_MEMORY).contains(&key);
