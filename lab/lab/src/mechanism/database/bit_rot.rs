@@ -11,7 +11,8 @@
 //! write may lack its answer there. And a shard may be left with only a damaged holder, because
 //! another one was removed or replaced. Or a damaged member waits at an entry for what the others
 //! have compacted, while it has yet to apply what they have lost, and the only sound member needs a
-//! snapshot. Then an item has no sound copy: no repair is required, and a watch may end with an
+//! snapshot. The same holds if all others have lost keys that were changed after that member fell
+//! behind. Then an item has no sound copy: no repair is required, and a watch may end with an
 //! error. The check of quotas allows for lost blocks in every world: they take no room, and the
 //! compacted versions that only they point to stay until the repair.
 //!
@@ -228,7 +229,8 @@ impl BitRot {
 }
 
 /// Whether a member has asked in vain for what it has lost, and is the only one to hold some shard.
-/// Or whether one waits at an entry, and the only sound members are behind the leader's log.
+/// Or whether the only sound members are behind the leader's log, while one of the others waits at
+/// an entry, or all of them lack keys.
 pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     let replicas = || members.iter().filter_map(|node| view.replica(*node));
     // What the sweep ends needs no other copy.
@@ -248,7 +250,9 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
         is_offered_one || log(node).is_some_and(|log| Some(log.last().index) < base)
     };
     let waits = replicas().any(|replica| replica.damage().stalled_at.is_some());
-    if waits && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
+    let lacks_keys = |node: &NodeId| view.replica(*node).is_some_and(|it| it.damage().damage.newest > 0);
+    let needs_sound_member = waits || damaged.iter().all(lacks_keys);
+    if needs_sound_member && damaged.len() > 1 && !sound.is_empty() && sound.iter().all(needs_snapshot) {
         return true;
     }
     let mut divided = replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage()));
