@@ -129,12 +129,26 @@ impl Exchange {
 
     /// The answer, from a view that shows what [`Exchange::receive`] has done.
     pub fn answer<S: Reader>(&self, view: &View<S>) -> Result<Primary, StoreError> {
+        self.answer_with(view, OnDamage::OmitHistory)
+    }
+
+    /// As [`Exchange::answer`], but it fails if the history is damaged. So the caller can wait for
+    /// a repair, before it makes the standby copy anew.
+    pub fn answer_unless_damaged<S: Reader>(&self, view: &View<S>) -> Result<Primary, StoreError> {
+        self.answer_with(view, OnDamage::Fail)
+    }
+
+    fn answer_with<S: Reader>(&self, view: &View<S>, on_damage: OnDamage) -> Result<Primary, StoreError> {
         let mut asked = Asked::default();
         if let Some(question) = self.question() {
             asked.witness = witness::find(view, self.id)?.map(|witness| witness.revision);
             if let Step::AskHistory(from) = question {
-                // After damage the standby copies anew, if the primary can send a whole snapshot.
-                asked.history = kept_history::page(view, from, kept_history::PAGE_BYTES).ok();
+                asked.history = match kept_history::page(view, from, kept_history::PAGE_BYTES) {
+                    Ok(changes) => Some(changes),
+                    Err(error) if error.is_damage() && on_damage == OnDamage::Fail => return Err(error),
+                    // The standby copies anew, if the primary can send a whole snapshot.
+                    Err(_) => None,
+                };
             }
         }
         Ok(Primary {
@@ -146,6 +160,13 @@ impl Exchange {
             asked,
         })
     }
+}
+
+/// What an answer does about history that is damaged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnDamage {
+    Fail,
+    OmitHistory,
 }
 
 /// A hash of the history up to a revision. [`View::hash_kv`] also covers the place of a change in

@@ -1,5 +1,7 @@
 //! What a primary keeps for its standby.
 
+use synod_storage::kv::{Space, Span};
+
 use super::super::host::Asked;
 use super::*;
 use crate::codec::Codec as _;
@@ -177,4 +179,22 @@ fn a_compaction_passes_a_hold_if_the_store_needs_the_room() {
     primary.offer(2, None);
     primary.apply(Change::Store(Operation::Compact { revision: 5 }));
     assert_eq!(primary.kept_from(2), None);
+}
+
+#[test]
+fn damaged_history_can_be_told_from_history_that_is_gone() {
+    let primary = Member::with_revisions(9);
+    primary.offer(5, None);
+    primary.apply(Change::Store(Operation::Compact { revision: 9 }));
+    assert_eq!(primary.kept_from(4), None);
+    primary.replica.borrow_mut().engine_mut().damage_block(Space::Log, Span::ALL);
+    let ask = |from| Exchange {
+        id: STANDBY,
+        steps: vec![Step::AskHistory(from).to_bytes()],
+        ..Exchange::default()
+    };
+    let view = primary.view().unwrap();
+    assert!(ask(5).answer_unless_damaged(&*view).is_err_and(|error| error.is_damage()));
+    assert_eq!(ask(5).answer(&*view).unwrap().asked.history, None);
+    assert_eq!(ask(4).answer_unless_damaged(&*view).unwrap().asked.history, None);
 }

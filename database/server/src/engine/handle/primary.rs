@@ -3,8 +3,11 @@
 use synod_database::move_state::Phase;
 use synod_database::moving::{Exchange, FENCED, Host as _, MoveError, Primary};
 use synod_database::node::Refusal;
+use synod_datadir::StoreView;
+use synod_storage::mvcc::StoreError;
 use tonic::Code;
 
+use super::repair_wait::RepairWait;
 use super::{MemberHandle, MoveHost, refused};
 use crate::engine::background;
 use crate::member_api::{Consistency, RequestError};
@@ -43,12 +46,33 @@ impl MemberHandle {
             }
             error => error.into(),
         })?;
-        let view = self.shared.view()?;
         if !request.wants_hash && !request.wants_history() {
-            return Ok(request.answer(&*view)?);
+            return Ok(request.answer(&*self.shared.view()?)?);
         }
-        let answer = background::run("synod-hash", move || request.answer(&*view)).await?;
-        Ok(answer
-            .ok_or_else(|| RequestError::Internal("the answer to the standby has failed".to_owned()))??)
+        // The standby is often the first to read the history that is kept for it.
+        let mut wait = RepairWait::default();
+        loop {
+            let answer = self.answer_in_background(&request, Exchange::answer_unless_damaged).await;
+            let is_damaged = matches!(&answer, Err(RequestError::Store(error)) if error.is_damage());
+            if !is_damaged {
+                return answer;
+            }
+            if !wait.repeats(&self.shared, answer.as_ref().err()).await {
+                return self.answer_in_background(&request, Exchange::answer).await;
+            }
+        }
+    }
+
+    async fn answer_in_background(
+        &self,
+        request: &Exchange,
+        answer: fn(&Exchange, &StoreView) -> Result<Primary, StoreError>,
+    ) -> Result<Primary, RequestError> {
+        let request = request.clone();
+        let view = self.shared.view()?;
+        let Some(answer) = background::run("synod-hash", move || answer(&request, &view)).await? else {
+            return Err(RequestError::Internal("the answer to the standby has failed".to_owned()));
+        };
+        Ok(answer?)
     }
 }
