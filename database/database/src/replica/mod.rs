@@ -626,7 +626,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             more |= base.impairment.upkeep(counted) == Some(Sweep::Unfinished);
         }
         let applied = base.state.point.index;
+        let was_damaged = base.state.store.is_damaged();
         more |= self.repairs.step(now, base, sharding, &mut self.snapshots, out);
+        // The end of a repair begins another count of the store's size.
+        more |= was_damaged && !base.state.store.is_damaged();
         if base.state.map.is_divided() && base.state.point.index > applied {
             sharding.finish_job(base, out);
         }

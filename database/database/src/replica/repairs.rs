@@ -28,7 +28,7 @@ use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
 use synod_raft::{Configuration, Entry, Index};
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Damage, FirstOutcome, Operation, RepairAnswer, RepairStep, Tolerance};
+use synod_storage::mvcc::{Damage, FirstOutcome, Operation, RepairAnswer, RepairStep, Revision, Tolerance};
 
 use super::apply::apply;
 use super::base::Base;
@@ -88,6 +88,9 @@ pub struct DamageReport {
     pub refused: u64,
     /// The range of lost keys in which an entry has last replaced or deleted some since the start.
     pub last_given_up: Option<Span>,
+    /// The revision below which a repair has last given up the history that was held for a backup,
+    /// a standby or a copy, since the start.
+    pub history_given_up_below: Option<Revision>,
     /// The entries that other members have restored since the start.
     pub restored: u64,
     /// The bytes of their answers.
@@ -125,6 +128,7 @@ struct Questions {
     tick_at: Option<Mono>,
     /// Whether the others can do without this member's directory, and it is its turn.
     may_recover: bool,
+    history_given_up_below: Option<Revision>,
     refused: u64,
     restored: u64,
     fetched_bytes: u64,
@@ -160,8 +164,11 @@ impl<K: Kv> Repairs<K> {
         let has_sound_copy = replacement.is_fetching() || questions.sound_peer.is_some();
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
+        // The sweep does not come while the history is held, and that was asked for.
+        let is_held_in_vain = damage.awaits_hold && !questions.refusals.is_empty();
+        let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
         DamageReport {
-            is_unrepaired: is_given_up && (is_last_copy || !(damage.awaits_sweep || questions.awaits_sweep)),
+            is_unrepaired: is_given_up && (is_last_copy || !ends_by_sweep),
             damage,
             is_last_copy,
             is_divided: state.map.is_divided(),
@@ -173,6 +180,7 @@ impl<K: Kv> Repairs<K> {
             must_recover: questions.may_recover && cannot_replace && stalled_at.is_some(),
             refused: questions.refused,
             last_given_up: impairment.last_given_up.clone(),
+            history_given_up_below: questions.history_given_up_below,
             restored: questions.restored,
             fetched_bytes: questions.fetched_bytes,
         }
@@ -344,6 +352,7 @@ impl Questions {
             (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
             base.impairment.members = None;
             *self = Questions {
+                history_given_up_below: self.history_given_up_below,
                 refused: self.refused,
                 restored: self.restored,
                 fetched_bytes: self.fetched_bytes,
@@ -445,7 +454,8 @@ impl Questions {
             }
         }
         if is_refused {
-            base.state.store.postpone_refused_repair();
+            let given_up = unless_damaged(base.state.store.postpone_refused_repair());
+            self.history_given_up_below = given_up.ok().flatten().or(self.history_given_up_below);
         } else {
             base.state.store.postpone_repair();
         }

@@ -203,10 +203,11 @@ fn held_history_is_given_up_only_when_every_member_has_said_that_it_lacks_it() {
     let mut group = with_lost_held_history(1);
     group.silent = Some(PEER);
     group.wait(TICK * 100);
-    assert!(group.replicas[0].is_damaged());
+    assert!(group.damage().is_unrepaired, "{:?}", group.damage());
     assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(SAVED + 1));
     group.silent = None;
     group.wait(ONE_TRANSFER);
     assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
     assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(5));
+    assert_eq!(group.damage().history_given_up_below, Some(5));
 }

@@ -19,8 +19,13 @@ impl KvError {
     /// Whether it is damage that may end by itself: a file is unreadable or missing.
     #[doc(hidden)]
     pub fn may_pass(&self) -> bool {
-        self.is_unreadable() || matches!(self, KvError::Damaged { cause, .. } if cause.contains(MISSING))
+        matches!(self, KvError::Damaged { cause, .. } if is_passing_cause(cause))
     }
+}
+
+/// Whether the words for some damage say that a file is unreadable or missing.
+pub(crate) fn is_passing_cause(words: &str) -> bool {
+    words.contains(UNREADABLE) || words.contains(MISSING)
 }
 
 /// What an engine has found since it was last asked.

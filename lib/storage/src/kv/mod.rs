@@ -55,7 +55,11 @@ pub use self::{
     count_cache::CountCache,
     memory::{MemoryKv, MemorySnapshot},
 };
-pub(crate) use self::{damage::describe_value, memory_faults::before, merge::merged};
+pub(crate) use self::{
+    damage::{describe_value, is_passing_cause},
+    memory_faults::before,
+    merge::merged,
+};
 
 #[cfg(feature = "disk")]
 #[allow(deprecated)]

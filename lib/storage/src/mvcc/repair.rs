@@ -25,9 +25,10 @@
 //!
 //! # Compacted history
 //! What a hold keeps for a backup, a standby or a copy is repaired like any other history
-//! (`retention.rs`). If no other store has it, it does not keep the later history from its repair,
-//! and is given up when that begins. Other compacted changes are not fetched. A gap among them
-//! becomes one in `Past` when the sweep has passed it, because from then on only pointers lead there.
+//! (`retention.rs`). If it has a hole that nobody can fill, it is given up until the end of the
+//! hole: its holder needs a snapshot then, which a damaged store does not give. Other compacted
+//! changes are not fetched. A gap among them becomes one in `Past` when the sweep has passed it,
+//! because from then on only pointers lead there.
 
 use std::ops::Bound;
 
@@ -121,7 +122,7 @@ impl<K: Kv> Store<K> {
         while self.overlay.has_originals {
             match self.repair_step(&[Span::ALL]) {
                 Ok(RepairStep::Idle) => break,
-                Ok(RepairStep::Ask(_)) => self.postpone_refused_repair(),
+                Ok(RepairStep::Ask(_)) => _ = self.postpone_refused_repair()?,
                 Ok(RepairStep::Worked) => {}
                 Err(error) if error.is_damage() && self.review_damage()? => {}
                 Err(error) if error.is_damage() => break,
@@ -156,28 +157,46 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// As [`Store::postpone_repair`], after every other store has said that it lacks the answer.
+    /// As [`Store::postpone_repair`], after every other store has said that it lacks the answer. If
+    /// that leaves a hole in held history for good, the store gives up its history until the end of
+    /// the hole instead, and flushes. Then it returns the revision with which the history begins.
+    ///
+    /// # Errors
+    /// As [`Store::repair_step`].
     #[doc(hidden)]
-    pub fn postpone_refused_repair(&mut self) {
-        let repair = &self.repair;
-        let from = match repair.asked {
-            Some(Question::Changes { .. }) => repair.fill.as_ref().map(|fill| fill.from),
-            Some(Question::Versions(_)) => {
-                repair.walk.as_ref().filter(|walk| walk.after_step.is_some()).map(|walk| walk.from)
-            }
-            Some(Question::Keys { .. }) | None => None,
-        };
-        if from.is_some_and(|from| from < self.state.compacted) {
-            self.repair.lacks_held_history = true;
-            self.repair.asked = None;
-        } else {
+    pub fn postpone_refused_repair(&mut self) -> Result<Option<Revision>, StoreError> {
+        let may_come_back = self.repair.asked.as_ref().is_some_and(|asked| self.may_originals_answer(asked));
+        let Some(base) = self.end_of_held_hole().filter(|_| !may_come_back) else {
             self.postpone_repair();
-        }
+            return Ok(None);
+        };
+        let compacted = self.state.compacted;
+        assert!(base <= compacted, "expected to give up only history before {compacted}, found {base}");
+        self.repair.asked = None;
+        self.repairing(|store| {
+            if base <= store.kept_from()? {
+                // The hold has passed the hole since the question.
+                return Ok(None);
+            }
+            store.record_base(&Span::ALL, base)?;
+            Ok(Some(base))
+        })
     }
 
-    /// The revision from which the repair restores the history.
-    pub(super) fn repaired_from(&self) -> Result<Revision, StoreError> {
-        if self.repair.lacks_held_history { Ok(self.state.compacted) } else { self.kept_from() }
+    /// The revision after the compacted history that the open question is about, if there is any.
+    fn end_of_held_hole(&self) -> Option<Revision> {
+        let compacted = self.state.compacted;
+        match self.repair.asked.as_ref()? {
+            Question::Changes { changes, .. } if revision_of(&changes.start) < compacted => {
+                let end = self.repair.fill.as_ref()?.changes.end.as_ref();
+                Some(end.map_or(compacted, |end| revision_of(end).min(compacted)))
+            }
+            Question::Versions(_) => {
+                let walk = self.repair.walk.as_ref()?;
+                if walk.after_step.is_some() { walk.whole_from } else { None }
+            }
+            Question::Changes { .. } | Question::Keys { .. } => None,
+        }
     }
 
     /// Tries the postponed values again, which may have been overwritten or compacted. With
@@ -189,7 +208,6 @@ impl<K: Kv> Store<K> {
         if asks_again || self.overlay.has_originals {
             self.repair.postponed.clear();
             self.repair.retried_at = self.state.compacted;
-            self.repair.lacks_held_history = false;
         }
     }
 
@@ -198,7 +216,6 @@ impl<K: Kv> Store<K> {
     pub(super) fn add_past_gap(&mut self, span: Span) {
         self.overlay.gaps.add(Space::Past, span, 0);
         self.repair.walk = None;
-        self.repair.lacks_held_history = false;
         self.repair.postponed.retain(|gap| gap.space != Space::Past);
     }
 
@@ -641,7 +658,7 @@ impl<K: Kv> Store<K> {
             return Ok(true);
         }
         // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
-        let from = self.repaired_from()?;
+        let from = self.kept_from()?;
         let kept = Span { start: revisions(from, from).start, end: None };
         let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&kept));
         let Some(gap) = first.filter(|gap| self.repair.is_due(gap) && self.overlay.tombstones.is_empty())
@@ -675,8 +692,8 @@ impl<K: Kv> Store<K> {
     fn take_changes(&mut self, changes: &Span, keys: &Span, answer: Answer) -> Result<bool, StoreError> {
         let answered = Answer { next: answer.keys_end.clone(), ..Answer::default() }.covered(keys);
         let Some((changes, answered)) = answer.covered(changes).zip(answered) else { return Ok(false) };
-        // A compaction or the end of a hold may have come since the question.
-        let from = self.repaired_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
+        // A compaction, or a change of the holds, may have come since the question.
+        let from = self.kept_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
         // The earlier history may keep a hole. It must not be copied from here, and must not be
         // filled later: the pointers into it are chosen now.
         self.record_base(&Span::ALL, from)?;

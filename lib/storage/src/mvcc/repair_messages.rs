@@ -307,33 +307,64 @@ impl<S: Reader> View<S> {
     }
 
     fn find_changes(&self, changes: Span, keys: Span, known: &BTreeSet<u64>) -> Answer {
-        let (mut answer, mut bytes) = (Answer { next: Some(changes.start.clone()), ..Answer::default() }, 0);
-        let read = || -> Result<(), StoreError> {
-            for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
-                let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-                let LoggedChange { position, ref key, .. } = change;
-                if keys.contains(key) && !known.contains(&fingerprint(key, position)) {
-                    let version = match (change.deleted, &change.version) {
-                        (true, _) => None,
-                        // The change of a first version has none of it.
-                        (false, None) => Some(written_version(&HeadReader(&self.snapshot), &change)?),
-                        (false, Some(_)) => Some(written_version(&self.snapshot, &change)?),
-                    };
-                    bytes += version.as_ref().map_or(0, |version| version.value.len());
-                    let previous = change.previous.map(|pointer| pointer.position);
-                    answer.changes.push((CopiedChange { key: key.clone(), position, version }, previous));
-                }
-                (answer.next, bytes) = (Some(successor(&change.log_key)), bytes + ENTRY_BYTES + key.len());
-                if bytes >= ANSWER_BYTES {
-                    return Ok(());
-                }
-            }
-            answer.next = None;
-            Ok(())
-        };
+        let mut answer = Answer { next: Some(changes.start.clone()), ..Answer::default() };
         // After a failure, the changes before `next` are complete.
-        let _ = { read }();
+        let _ = self.read_changes(changes, &keys, known, &mut answer);
         Answer { keys_end: keys.end, ..answer }
+    }
+
+    fn read_changes(
+        &self,
+        changes: Span,
+        keys: &Span,
+        known: &BTreeSet<u64>,
+        answer: &mut Answer,
+    ) -> Result<(), StoreError> {
+        let mut bytes = 0;
+        for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
+            let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
+            let LoggedChange { position, ref key, .. } = change;
+            if keys.contains(key) && !known.contains(&fingerprint(key, position)) {
+                let version = match (change.deleted, &change.version) {
+                    (true, _) => None,
+                    // The change of a first version has none of it.
+                    (false, None) => Some(written_version(&HeadReader(&self.snapshot), &change)?),
+                    (false, Some(_)) => Some(written_version(&self.snapshot, &change)?),
+                };
+                bytes += version.as_ref().map_or(0, |version| version.value.len());
+                let previous = change.previous.map(|pointer| pointer.position);
+                answer.changes.push((CopiedChange { key: key.clone(), position, version }, previous));
+            }
+            answer.next = Some(successor(&change.log_key));
+            bytes += ENTRY_BYTES + key.len();
+            if bytes >= ANSWER_BYTES {
+                return Ok(());
+            }
+        }
+        answer.next = None;
+        Ok(())
+    }
+
+    /// Whether an error that may pass hides some of the history that a question is about.
+    pub(super) fn may_answer_later(&self, question: &Question) -> bool {
+        match question {
+            Question::Versions(wanted) => wanted.iter().any(|wanted| {
+                let reader = &self.snapshot;
+                let pointer = |in_past| VersionPointer { position: wanted.position, in_past };
+                let errors = [
+                    superseded_version(reader, pointer(true)).err(),
+                    superseded_version(reader, pointer(false)).err(),
+                    newest_version(reader, &wanted.key).err(),
+                ];
+                errors.iter().flatten().any(StoreError::may_pass)
+            }),
+            Question::Changes { changes, keys, known, .. } => {
+                let known = known.iter().copied().collect();
+                let read = self.read_changes(changes.clone(), keys, &known, &mut Answer::default());
+                read.is_err_and(|error| error.may_pass())
+            }
+            Question::Keys { .. } => false,
+        }
     }
 }
 

@@ -46,6 +46,12 @@ impl<K: Kv> Store<K> {
         views.filter_map(|view| view.answer_as_original(question)).collect()
     }
 
+    /// Whether an original may still answer a question about history, once its read errors end.
+    pub(super) fn may_originals_answer(&self, question: &Question) -> bool {
+        let mut originals = (0..self.overlay.engine.originals()).map(|age| self.original(age));
+        originals.any(|original| original.is_none_or(|view| view.may_answer_later(question)))
+    }
+
     /// The deletions in a span of a gap since the newest original was set aside.
     pub(super) fn deletions_within(&self, span: &Span) -> Result<Deletions, StoreError> {
         let mut deletions = Deletions::default();

@@ -19,9 +19,6 @@ pub(super) struct Repair {
     pub postponed: Vec<Gap>,
     /// The compacted revision when they were last tried. A compaction may end their damage.
     pub retried_at: Revision,
-    /// Whether all other stores have said that they lack some of the history that a hold keeps. The
-    /// repair then goes on with the history that is not compacted.
-    pub lacks_held_history: bool,
     /// While `Log` has a gap, the revision below which the store gives no history to anybody. No
     /// hold keeps the sweep from passing that part of the gap.
     pub given_up_below: Revision,
@@ -49,7 +46,7 @@ pub(super) struct PointerSearch {
 #[derive(Clone, Debug)]
 pub(super) struct Fill {
     pub gap: Gap,
-    /// The revision from which the history will be whole.
+    /// The revision from which the history was kept when the last question was asked.
     pub from: Revision,
     /// The part of the gap from there on, and its next key for the first of `keys`.
     pub changes: Span,
@@ -66,6 +63,9 @@ pub(super) struct Walk {
     pub next: Bytes,
     /// Where it continues if the question about its present step is postponed.
     pub after_step: Option<Bytes>,
+    /// If only compacted history needs some versions of that question, the first revision whose
+    /// history is whole without them.
+    pub whole_from: Option<Revision>,
     pub is_complete: bool,
     /// The next of the swept changes, among which it looks for orphans at its end.
     pub next_swept: Bytes,

@@ -33,16 +33,24 @@ impl<K: Kv> Store<K> {
         let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
         // The history has a break before the `until` of a gap.
-        let from = gaps.iter().map(|gap| gap.until).fold(self.repaired_from()?, Revision::max);
+        let from = gaps.iter().map(|gap| gap.until).fold(self.kept_from()?, Revision::max);
         walk.from = walk.from.max(from);
         let rest = Span { start: walk.next.clone().max(revisions(walk.from, walk.from).start), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
         let (mut wanted, mut next) = (Vec::new(), None);
+        walk.whole_from = None;
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             next = Some(successor(&change.log_key));
-            if held.iter().any(|span| span.contains(&change.key)) {
-                wanted.extend(self.follow_pointer(&change, walk.from)?);
+            if held.iter().any(|span| span.contains(&change.key))
+                && let Some(version) = self.follow_pointer(&change, walk.from)?
+            {
+                // A revision needs the versions that it has written itself, but no earlier ones.
+                let whole_from = change.position.main.max(version.position.main + 1);
+                if whole_from <= compacted {
+                    walk.whole_from = walk.whole_from.max(Some(whole_from));
+                }
+                wanted.push(version);
             }
             if wanted.len() == VERSIONS_MAX {
                 break;

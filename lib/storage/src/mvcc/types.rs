@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::kv::KvError;
+use crate::kv::{KvError, is_passing_cause};
 
 /// A revision of the whole store: 1 if it is empty, and one more after each operation that changes
 /// it.
@@ -381,6 +381,13 @@ impl StoreError {
 
 /// The beginning of the text of damage. The released type cannot take another variant.
 const DAMAGE: &str = "bad data on disk: ";
+
+impl StoreError {
+    /// Whether it is damage that may end by itself, as for [`KvError::may_pass`].
+    pub(super) fn may_pass(&self) -> bool {
+        self.is_damage() && is_passing_cause(&self.to_string())
+    }
+}
 
 impl From<KvError> for StoreError {
     fn from(error: KvError) -> Self {

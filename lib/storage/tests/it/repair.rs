@@ -77,7 +77,7 @@ pub fn repair_step<K: Kv>(store: &mut Store<K>, peer: Option<&Store<MemoryKv>>) 
         }
     }
     if peer.is_some() {
-        store.postpone_refused_repair();
+        unless_damaged(store.postpone_refused_repair());
     } else {
         store.postpone_repair();
     }

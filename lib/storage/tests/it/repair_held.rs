@@ -26,9 +26,13 @@ fn held_store() -> Store<MemoryKv> {
     store
 }
 
-fn lose(store: &mut Store<MemoryKv>, space: Space, first: Revision, last: Revision) {
+fn revisions(first: Revision, last: Revision) -> Span {
     let bound = |revision: Revision| Bytes::copy_from_slice(&revision.to_be_bytes());
-    let lost = Span { start: bound(first), end: Some(bound(last + 1)) };
+    Span { start: bound(first), end: Some(bound(last + 1)) }
+}
+
+fn lose(store: &mut Store<MemoryKv>, space: Space, first: Revision, last: Revision) {
+    let lost = revisions(first, last);
     assert!(store.engine().scan(space, lost.clone(), Direction::Forward).next().is_some());
     store.engine_mut().damage_block(space, lost);
     store.engine().scrub();
@@ -84,18 +88,57 @@ fn silence_gives_up_no_held_history() {
     }
 }
 
+// Guarantee (damage): Held history that no member can repair is given up only until the end of its
+// hole, and then the damage ends.
 #[test]
-fn held_history_that_no_peer_has_does_not_delay_the_later_history() {
-    for (space, first, last) in [(Space::Log, 25, 35), (Space::Past, 6, 9)] {
+fn a_hole_that_nobody_fills_ends_the_earlier_history_alone() {
+    // The lost versions of `Past` were superseded by the revisions up to 19. A gap of `Log` also has
+    // the revision with which the next block begins.
+    let holes = [(Space::Log, 22, 24, 26), (Space::Log, 25, 35, COMPACTED), (Space::Past, 6, 9, 19)];
+    for (space, first, last, whole_from) in holes {
         let mut store = held_store();
         let mut peer = held_store();
-        peer.hold_sweep(HOLDER, None);
+        let mut sound = held_store();
+        sound.hold_sweep(HOLDER, Some(whole_from));
+        sweep(&mut sound, 100);
+        peer.hold_sweep(HOLDER, Some(whole_from + 1));
         lose(&mut store, space, first, last);
         repair(&mut store, &mut peer);
-        assert_eq!(store.view().oldest_revision(&Span::ALL), Ok(COMPACTED), "{space:?}");
-        assert_eq!(events(&store, COMPACTED), events(&peer, COMPACTED));
+        assert_eq!(store.view().oldest_revision(&Span::ALL), Ok(whole_from), "{space:?} from {first}");
+        assert_eq!(events(&store, whole_from), events(&sound, whole_from), "{space:?} from {first}");
         assert_same_size(&mut store, &mut peer);
     }
+}
+
+// Guarantee (damage): No held history is given up while a read error may pass.
+#[test]
+fn an_error_that_may_pass_gives_up_no_held_history() {
+    for (space, first, last) in [(Space::Log, 12, 18), (Space::Log, 25, 35), (Space::Past, 6, 9)] {
+        let mut store = held_store();
+        let whole = events(&store, HELD);
+        store.engine_mut().make_unreadable(space, revisions(first, last));
+        store.engine().scrub();
+        store.repair_alone().unwrap();
+        sweep(&mut store, 100);
+        store.repair_alone().unwrap();
+        assert!(store.is_damaged(), "{space:?} from {first}");
+        store.engine_mut().end_read_errors();
+        store.retry_repairs(false);
+        store.repair_alone().unwrap();
+        assert!(!store.is_damaged(), "{:?}", store.damage());
+        assert_eq!(events(&store, HELD), whole, "{space:?} from {first}");
+    }
+}
+
+#[test]
+fn a_hole_in_the_later_history_gives_up_no_held_history() {
+    let mut store = held_store();
+    let mut peer = held_store();
+    lose(&mut store, Space::Log, 25, 38);
+    lose(&mut peer, Space::Log, 34, 35);
+    while repair_step(&mut store, Some(&peer)) {}
+    assert!(store.is_damaged());
+    assert_eq!(store.view().oldest_revision(&Span::ALL), Ok(HELD));
 }
 
 #[test]
@@ -107,22 +150,6 @@ fn a_peer_needs_only_the_history_of_the_gap() {
     lose(&mut store, Space::Log, 24, 27);
     repair(&mut store, &mut peer);
     assert_eq!(events(&store, HELD), whole);
-}
-
-#[test]
-fn a_gap_that_nobody_fills_waits_for_its_hold_and_takes_no_later_history_along() {
-    let mut store = held_store();
-    let mut peer = held_store();
-    let later = events(&store, 23);
-    peer.hold_sweep(HOLDER, Some(20));
-    sweep(&mut peer, 100);
-    lose(&mut store, Space::Log, 12, 14);
-    while repair_step(&mut store, Some(&peer)) {}
-    assert!(store.damage().awaits_hold);
-    assert_eq!(store.view().oldest_revision(&Span::ALL), Ok(HELD));
-    store.hold_sweep(HOLDER, Some(22));
-    repair(&mut store, &mut peer);
-    assert_eq!(events(&store, 23), later);
 }
 
 /// A store whose hold rises now and then, and is damaged between the entries of a random log.

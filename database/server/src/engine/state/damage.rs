@@ -73,6 +73,14 @@ impl PublishedDamage {
         if report.refused > before.refused {
             tracing::error!("refused a committed change, because it depends on a value that is lost");
         }
+        if let Some(revision) = report.history_given_up_below
+            && before.history_given_up_below != Some(revision)
+        {
+            tracing::warn!(
+                "gave up the compacted history before revision {revision}, because no member can repair it. \
+                 A standby that needs it copies anew, and a backup gets a gap"
+            );
+        }
         if report.replaced > before.replaced {
             tracing::warn!("replaced the damaged store by the snapshot of a sound member");
         }
@@ -226,9 +234,9 @@ fn describe(report: &DamageReport) -> Option<String> {
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
         _ if awaits_hold => {
-            "The newest versions are sound, and this history is compacted. Unless another member or its file \
-             gives it back, the repair waits until no standby, backup or copy of a shard needs it: let these \
-             catch up"
+            "The newest versions are sound. This history is compacted, and kept for a standby, a backup or a \
+             copy of a shard. If it is not repaired, start any member that is down, or make its file readable \
+             again. Failing that, the damage ends when the history is no longer kept, within an hour"
         }
         (true, true) if is_only_past(report) && damage.awaits_compaction && report.is_follower => {
             "The newest versions are sound, but keys were changed while they could not be read, so only a \
@@ -350,10 +358,10 @@ mod tests {
         report.damage.history = 1;
         assert!(describe(&report).unwrap().ends_with("It is being repaired"));
         report.damage.awaits_hold = true;
-        assert!(describe(&report).unwrap().contains("waits until no standby"));
+        assert!(describe(&report).unwrap().contains("kept for a standby"));
         report.is_unrepaired = true;
         report.is_last_copy = true;
-        assert!(describe(&report).unwrap().contains("waits until no standby"), "no compaction would help");
+        assert!(describe(&report).unwrap().contains("kept for a standby"), "no compaction would help");
     }
 
     #[test]

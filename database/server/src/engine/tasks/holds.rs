@@ -49,7 +49,8 @@ impl Holds {
                 }
             } else if shared.view().is_ok_and(|view| hold.is_gone_in(&*view)) {
                 if !std::mem::replace(&mut seen.is_loss_logged, true) {
-                    let cause = "it has run short of room, or has got its store from another member";
+                    let cause = "it has run short of room, has lost it to damage, or has got its store from \
+                                 another member";
                     tracing::info!(
                         revision,
                         "this member lacks the compacted history for {purpose}: {cause}"
