@@ -72,7 +72,7 @@ pub enum LogError {
     /// The next segment could not be prepared, usually because the disk is full. Nothing was
     /// appended, and no acknowledged record is affected. The append may be tried again when there
     /// is space.
-    #[error("no room for the next log segment: {source}; nothing was appended, free space and try again")]
+    #[error("{}", describe_no_segment(source))]
     NoSegment {
         /// The error.
         source: io::Error,
@@ -124,4 +124,26 @@ const DAMAGE_CODES: &[i32] = &[
 /// damaged inode.
 pub fn is_bad_sector(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| DAMAGE_CODES.contains(&code))
+}
+
+/// Only a lack of room is mended by freeing space.
+fn describe_no_segment(source: &io::Error) -> String {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge) {
+        format!("no room for the next log segment: {source}; nothing was appended, free space and try again")
+    } else {
+        format!("cannot prepare the next log segment: {source}; nothing was appended, check the disk")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_full_disk_brings_the_advice_to_free_space() {
+        let describe = |kind: io::ErrorKind| describe_no_segment(&kind.into());
+        assert!(describe(io::ErrorKind::StorageFull).ends_with("free space and try again"));
+        assert!(describe(io::ErrorKind::ReadOnlyFilesystem).ends_with("check the disk"));
+    }
 }
