@@ -24,6 +24,8 @@ use crate::move_state::{HISTORY_TOPIC, Phase, Step};
 const BUMP_MIN: Revision = 100_000_000;
 /// The units of time for which a new watch may be silent, if the source has something to send.
 const WATCH_SILENCE_UNITS: u32 = 3;
+/// It gets one more unit for so many changes of the revision, which the source must gather first.
+const CHANGES_PER_UNIT: usize = 10_000;
 
 /// How a new watch has ended that has shown no other history.
 #[derive(PartialEq)]
@@ -130,7 +132,12 @@ impl<H: Host> Leader<'_, H> {
         let mut watch = self.source().watch(revision).await?;
         self.check_witness().await?;
         let units = if may_be_silent { 1 } else { WATCH_SILENCE_UNITS };
-        let changes = match self.first_changes(&mut watch, units).await {
+        let mut first = self.first_changes(&mut watch, units).await;
+        if first.is_none() && !may_be_silent {
+            // A new watch would make the source begin its work again.
+            first = self.first_changes(&mut watch, self.units_to_gather(revision)?).await;
+        }
+        let changes = match first {
             Some(Err(MoveError::Store(StoreError::Compacted { compacted, .. }))) => {
                 self.check_not_bumped(compacted)?;
                 Vec::new()
@@ -140,6 +147,16 @@ impl<H: Host> Leader<'_, H> {
             None => return Ok(Inquiry::Unanswered),
         };
         self.check_overlap(revision, &changes).map(|()| Inquiry::Answered)
+    }
+
+    /// The further units of time that a source may need for the changes of a large revision.
+    fn units_to_gather(&self, revision: Revision) -> Result<u32, MoveError> {
+        let view = self.host.view()?;
+        if revision < view.compacted() {
+            return Ok(0);
+        }
+        let changes = history(&*view, revision, 1)?.len();
+        Ok(u32::try_from(changes / CHANGES_PER_UNIT).unwrap_or(u32::MAX))
     }
 
     /// Returns `None` once a watch has received no bytes for so many units of time.
