@@ -16,7 +16,8 @@
 //!    the store is durable before anybody hears of them.
 //! 6. If a sound member has compacted what this one needs, this one takes its snapshot
 //!    (`replacement.rs`). Failing that, it sets its data directory aside and
-//!    [recovers](crate::guard). Damaged members do that in the order of their ids.
+//!    [recovers](crate::guard). Damaged members do that in the order of their ids. With shards,
+//!    two rounds of questions must show that sound members hold all its keys.
 //!
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
@@ -128,6 +129,8 @@ struct Questions {
     tick_at: Option<Mono>,
     /// Whether the others can do without this member's directory, and it is its turn.
     may_recover: bool,
+    /// The replica's time at the first of the successive rounds that have suggested so.
+    seems_spare_since: Option<Duration>,
     history_given_up_below: Option<Revision>,
     refused: u64,
     restored: u64,
@@ -375,6 +378,7 @@ impl Questions {
             (None, Tolerance::Strict, false);
         self.refusals.clear();
         self.may_recover = false;
+        self.seems_spare_since = None;
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
             base.begin_persist(out);
@@ -445,7 +449,13 @@ impl Questions {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
-        let is_refused = asked.responses.values().all(|it| matches!(it, Some(Response::Lacking(_))));
+        // The read error of a damaged member may pass, so it is asked for some time.
+        let has_waited = self.pause >= LOST_AT_PAUSE;
+        let is_final = |response: &Option<Response>| match response {
+            Some(Response::Lacking(standing)) => standing.is_sound || has_waited,
+            _ => false,
+        };
+        let is_refused = asked.responses.values().all(is_final);
         for (peer, response) in std::mem::take(&mut asked.responses) {
             let standing =
                 if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
@@ -524,6 +534,11 @@ impl Questions {
             }
         }
         let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
+        if !is_stuck {
+            // The answers were about an entry that no longer waits.
+            self.may_recover = false;
+            self.seems_spare_since = None;
+        }
         if is_stuck && expect_engine(base.state.store.review_damage()) {
             // The entry has met other damage, which may be repaired.
             self.begin(base, out);
@@ -577,7 +592,24 @@ impl Questions {
         let me = base.state.config.me;
         let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound;
         let is_my_turn = self.all_say(|id, peer| is_past(&peer) || waits_for_me(id, &peer));
-        self.may_recover = !past.is_empty() && is_my_turn && has_other_copies(base, &past);
+        if past.is_empty() || !is_my_turn || !has_other_copies(base, &past) {
+            self.may_recover = false;
+            self.seems_spare_since = None;
+            return;
+        }
+        if !base.state.map.is_divided() {
+            self.may_recover = true;
+            return;
+        }
+        // A peer may have found its own damage only by this question, and its last report may be
+        // from before the loss of its disk. So only a later round and later reports are a proof.
+        let Some(since) = self.seems_spare_since else {
+            self.seems_spare_since = Some(base.state.now);
+            return;
+        };
+        let confirmed =
+            Vec::from_iter(past.into_iter().filter(|peer| base.reports.has_reported_after(*peer, since)));
+        self.may_recover = has_other_copies(base, &confirmed);
     }
 }
 

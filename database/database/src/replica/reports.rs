@@ -75,6 +75,11 @@ impl Reports {
         self.peers.get(&member)?.report.as_ref()
     }
 
+    /// Whether the last report of another member has arrived after this time of the replica.
+    pub fn has_reported_after(&self, member: NodeId, time: Duration) -> bool {
+        self.peers.get(&member).is_some_and(|peer| peer.report.is_some() && peer.reported_at > time)
+    }
+
     /// The last report of a member's load, also of this member's own.
     pub fn load_of(&self, member: NodeId) -> Option<&LoadReport> {
         self.peers.get(&member)?.load.as_ref()

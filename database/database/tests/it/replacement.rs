@@ -199,6 +199,30 @@ fn history_that_is_held_for_a_backup_is_repaired_although_it_is_compacted() {
 }
 
 #[test]
+fn held_history_waits_for_members_whose_read_errors_pass() {
+    let mut group = with_lost_held_history(MEMBERS.len());
+    for peer in &mut group.replicas[1..] {
+        peer.engine_mut().make_unreadable(Space::Log, Span::ALL);
+        peer.engine_mut().scrub();
+        peer.work(Mono::ZERO, Job::Repair, &mut Output::default());
+        peer.idle(Mono::ZERO, &mut Output::default());
+    }
+    group.wait(TICK * 100);
+    assert!(group.replicas[0].is_damaged());
+    for peer in &mut group.replicas[1..] {
+        peer.engine_mut().end_read_errors();
+        // Each step ends the wait for an answer that this group never delivers.
+        for step in 1..100 {
+            peer.idle(Mono::ZERO + ONE_TRANSFER * step, &mut Output::default());
+        }
+        assert!(!peer.is_damaged(), "{:?}", peer.damage());
+    }
+    group.wait(ONE_TRANSFER);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+    assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(SAVED + 1));
+}
+
+#[test]
 fn held_history_is_given_up_only_when_every_member_has_said_that_it_lacks_it() {
     let mut group = with_lost_held_history(1);
     group.silent = Some(PEER);

@@ -53,6 +53,8 @@ pub struct Damage {
     /// Whether compacted changes are missing, and a hold keeps the sweep from passing them. They are
     /// fetched meanwhile if another store has them.
     pub awaits_hold: bool,
+    /// Whether a hold keeps compacted history, so that no further compaction ends damage there.
+    pub is_history_held: bool,
     /// Whether nothing is left but the history of keys that were changed while they were missing.
     pub awaits_compaction: bool,
 }
@@ -155,6 +157,7 @@ impl<K: Kv> Store<K> {
             awaits_sweep: has_only_gaps && gaps.iter().all(is_compacted),
             has_compacted_gap: gaps.iter().any(is_compacted),
             awaits_hold: gaps.iter().any(|gap| is_compacted(gap) && gap.span.overlaps(&held)),
+            is_history_held: self.is_sweep_held(),
             awaits_compaction: has_only_gaps && gaps.iter().all(is_break),
         }
     }

@@ -1,6 +1,6 @@
-//! A shard whose only holder has lost keys.
+//! Shards whose holders have lost keys.
 
-use synod_storage::kv::{Space, Span};
+use synod_storage::kv::{Kv as _, Space, Span};
 use synod_storage::mvcc::DeleteRequest;
 
 use super::*;
@@ -33,4 +33,53 @@ fn lost_keys_can_be_given_up_during_a_copy() {
     world.change(1, Operation::Compact { revision: world.replica(1).revision() });
     world.assert_replicas_agree();
     assert_eq!(world.list(5, KeyRange::all()).count, 21);
+}
+
+impl World {
+    /// Members 1 to 3 hold the first shard. Member 1 is down, and has missed a put of its keys.
+    fn with_a_missed_put() -> World {
+        let mut world = World::divided(3, &[("", &[1, 2, 3]), ("c", &[3, 4, 5])], |_| ());
+        let leader = world.leader();
+        world.ask(leader, Command::Propose(Change::Shards(Caller::Member, ShardChange::Auto(AutoMode::Off))));
+        world.change(2, put("a", 0));
+        world.change(2, put("b", 0));
+        world.run(5_000);
+        world.cluster.environment.0.get_mut(&NodeId(1)).unwrap().engine_mut().persist().unwrap();
+        world.crash(1);
+        world.run(3_000);
+        world.change(2, put("a", 0));
+        world
+    }
+
+    /// The member finds that out only when it reads them.
+    fn lose_keys(&mut self, id: u64) {
+        let replica = self.cluster.environment.0.get_mut(&NodeId(id)).unwrap();
+        replica.engine_mut().damage_block(Space::Current, Span::ALL);
+    }
+}
+
+// Guarantee (damage): A member does not give up its copy of a shard for that of a member which has
+// found its own damage only when it was asked.
+#[test]
+fn holders_that_lose_the_same_keys_all_keep_their_data() {
+    let mut world = World::with_a_missed_put();
+    world.start(1);
+    world.lose_keys(1);
+    world.lose_keys(2);
+    world.lose_keys(3);
+    world.run_until("an entry that waits", |world| world.replica(1).damage().stalled_at.is_some());
+    for _ in 0..2_000 {
+        assert!((1..=3).all(|id| !world.replica(id).damage().must_recover));
+        world.run(5);
+    }
+}
+
+#[test]
+fn a_member_recovers_if_the_sound_holders_have_compacted_what_it_needs() {
+    let mut world = World::with_a_missed_put();
+    world.change(2, Operation::Compact { revision: world.replica(2).revision() });
+    world.run(10_000);
+    world.start(1);
+    world.lose_keys(1);
+    world.run_until("a recovery", |world| world.replica(1).damage().must_recover);
 }

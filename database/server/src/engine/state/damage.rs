@@ -283,7 +283,14 @@ fn describe(report: &DamageReport) -> Option<String> {
              `synod del --escaped`, or stop the member and run `synod salvage`"
         }
     };
-    is_damaged(report).then(|| format!("{what}{stalled}. {next}"))
+    let advises_compaction = report.is_unrepaired && damage.newest == 0 && report.stalled_at.is_none();
+    let held = if advises_compaction && damage.is_history_held && !awaits_hold {
+        ". A compaction does not help while that history is kept for a standby, a backup or a copy of a \
+         shard, so let these catch up first"
+    } else {
+        ""
+    };
+    is_damaged(report).then(|| format!("{what}{stalled}. {next}{held}"))
 }
 
 #[cfg(test)]
@@ -362,6 +369,16 @@ mod tests {
         report.is_unrepaired = true;
         report.is_last_copy = true;
         assert!(describe(&report).unwrap().contains("kept for a standby"), "no compaction would help");
+    }
+
+    #[test]
+    fn the_advice_to_compact_names_a_hold() {
+        let mut report = DamageReport::default();
+        report.damage.history = 1;
+        report.is_unrepaired = true;
+        assert!(!describe(&report).unwrap().contains("catch up first"));
+        report.damage.is_history_held = true;
+        assert!(describe(&report).unwrap().ends_with("let these catch up first"));
     }
 
     #[test]
