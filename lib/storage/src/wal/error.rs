@@ -126,10 +126,14 @@ pub fn is_bad_sector(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| DAMAGE_CODES.contains(&code))
 }
 
+/// Whether the disk was full.
+pub(super) fn lacks_room(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// Only a lack of room is mended by freeing space.
 fn describe_no_segment(source: &io::Error) -> String {
-    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
-    if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge) {
+    if lacks_room(source) {
         format!("no room for the next log segment: {source}; nothing was appended, free space and try again")
     } else {
         format!("cannot prepare the next log segment: {source}; nothing was appended, check the disk")

@@ -3,7 +3,7 @@
 
 use super::buffer::{AlignedBuffer, TailBuffer};
 use super::directory::{Directory, DiskDirectory, File, write_blocks};
-use super::error::LogError;
+use super::error::{LogError, lacks_room};
 use super::extent::Extent;
 use super::format::{
     self, BLOCK_BYTES, DATA_OFFSET, END_RESERVE_BYTES, FrameKind, Framer, LogId, MARK_FRAME_BYTES,
@@ -478,11 +478,6 @@ impl Log {
             LogError::Fatal { reason }
         })
     }
-}
-
-/// Whether the disk was full.
-fn lacks_room(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Opens and syncs the last segment: after a crash its records may be readable but not durable, and
