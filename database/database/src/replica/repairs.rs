@@ -58,6 +58,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Watches wait for history until the pause has grown to this. Until then the repair may only be
 /// waiting for other work, such as a large deletion.
 const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
+/// How long all members must have refused held history before it is given up. A member that seems
+/// sound may have found its damage only by the question, and the error of a damaged one may pass.
+const SOUND_REFUSAL_MIN: Duration = Duration::from_secs(1);
+const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
 /// The longest pause while entries wait.
 const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -127,14 +131,25 @@ struct Questions {
     /// What the node was told last.
     is_reported: bool,
     tick_at: Option<Mono>,
-    /// Whether the others can do without this member's directory, and it is its turn.
-    may_recover: bool,
-    /// The replica's time at the first of the successive rounds that have suggested so.
-    seems_spare_since: Option<Duration>,
+    /// The waiting entry at which the last round has shown that the others can do without this
+    /// member's directory, and that it is its turn.
+    may_recover_at: Option<Index>,
+    /// The first of the successive rounds that have suggested so.
+    seems_spare: Option<SeemsSpare>,
+    /// Since when every member has answered each question, and none has helped.
+    refused_since: Option<Mono>,
     history_given_up_below: Option<Revision>,
     refused: u64,
     restored: u64,
     fetched_bytes: u64,
+}
+
+#[derive(Clone, Copy)]
+struct SeemsSpare {
+    /// The entry that waited.
+    entry: Index,
+    /// The replica's time.
+    since: Duration,
 }
 
 struct Asked {
@@ -164,7 +179,8 @@ impl<K: Kv> Repairs<K> {
         let damage = state.store.damage();
         let is_last_copy = is_last_copy(base);
         let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
-        let has_sound_copy = replacement.is_fetching() || questions.sound_peer.is_some();
+        let seems_spare = questions.seems_spare.is_some_and(|spare| Some(spare.entry) == stalled_at);
+        let has_sound_copy = replacement.is_fetching() || questions.sound_peer.is_some() || seems_spare;
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
         // The sweep does not come while the history is held, and that was asked for.
@@ -180,7 +196,7 @@ impl<K: Kv> Repairs<K> {
             is_outcome_unknown: stalled_at.is_some_and(|at| state.first_outcome(at) != FirstOutcome::None),
             is_being_replaced: replacement.is_fetching(),
             replaced: replacement.successes,
-            must_recover: questions.may_recover && cannot_replace && stalled_at.is_some(),
+            must_recover: cannot_replace && stalled_at.is_some() && questions.may_recover_at == stalled_at,
             refused: questions.refused,
             last_given_up: impairment.last_given_up.clone(),
             history_given_up_below: questions.history_given_up_below,
@@ -276,6 +292,7 @@ impl Questions {
         self.fetched_bytes += answer.len() as u64;
         if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
             (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
+            self.refused_since = None;
             self.restored += state.store.take_restored();
             // The rest of the damage may wait for the sweep.
             base.impairment.pauses_upkeep = false;
@@ -377,8 +394,9 @@ impl Questions {
         (self.retry_at, base.impairment.tolerance, base.impairment.is_lost) =
             (None, Tolerance::Strict, false);
         self.refusals.clear();
-        self.may_recover = false;
-        self.seems_spare_since = None;
+        self.may_recover_at = None;
+        self.seems_spare = None;
+        self.refused_since = None;
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
             base.begin_persist(out);
@@ -406,6 +424,7 @@ impl Questions {
             let has_peers = peers(base).next().is_some();
             base.state.store.retry_repairs(has_peers);
             self.refusals.clear();
+            self.may_recover_at = None;
         }
         let State { store, holdings, .. } = &mut base.state;
         match unless_damaged(store.repair_step(holdings.held().spans())) {
@@ -449,13 +468,7 @@ impl Questions {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
-        // The read error of a damaged member may pass, so it is asked for some time.
-        let has_waited = self.pause >= LOST_AT_PAUSE;
-        let is_final = |response: &Option<Response>| match response {
-            Some(Response::Lacking(standing)) => standing.is_sound || has_waited,
-            _ => false,
-        };
-        let is_refused = asked.responses.values().all(is_final);
+        let is_refused = is_refused_for_good(now, &asked.responses, &mut self.refused_since);
         for (peer, response) in std::mem::take(&mut asked.responses) {
             let standing =
                 if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
@@ -534,11 +547,6 @@ impl Questions {
             }
         }
         let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
-        if !is_stuck {
-            // The answers were about an entry that no longer waits.
-            self.may_recover = false;
-            self.seems_spare_since = None;
-        }
         if is_stuck && expect_engine(base.state.store.review_damage()) {
             // The entry has met other damage, which may be repaired.
             self.begin(base, out);
@@ -592,25 +600,45 @@ impl Questions {
         let me = base.state.config.me;
         let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound;
         let is_my_turn = self.all_say(|id, peer| is_past(&peer) || waits_for_me(id, &peer));
+        self.may_recover_at = None;
         if past.is_empty() || !is_my_turn || !has_other_copies(base, &past) {
-            self.may_recover = false;
-            self.seems_spare_since = None;
+            self.seems_spare = None;
             return;
         }
         if !base.state.map.is_divided() {
-            self.may_recover = true;
+            self.may_recover_at = Some(entry);
             return;
         }
         // A peer may have found its own damage only by this question, and its last report may be
         // from before the loss of its disk. So only a later round and later reports are a proof.
-        let Some(since) = self.seems_spare_since else {
-            self.seems_spare_since = Some(base.state.now);
+        let Some(spare) = self.seems_spare.filter(|spare| spare.entry == entry) else {
+            self.seems_spare = Some(SeemsSpare { entry, since: base.state.now });
             return;
         };
-        let confirmed =
-            Vec::from_iter(past.into_iter().filter(|peer| base.reports.has_reported_after(*peer, since)));
-        self.may_recover = has_other_copies(base, &confirmed);
+        let mut confirmed = past;
+        confirmed.retain(|peer| base.reports.has_reported_after(*peer, spare.since));
+        if has_other_copies(base, &confirmed) {
+            self.may_recover_at = Some(entry);
+        }
     }
+}
+
+/// Whether all members have refused for so long that held history may be given up. `since` is the
+/// beginning of that time, which this updates.
+fn is_refused_for_good(
+    now: Mono,
+    responses: &BTreeMap<NodeId, Option<Response>>,
+    since: &mut Option<Mono>,
+) -> bool {
+    let mut needed = Duration::ZERO;
+    for response in responses.values() {
+        let Some(Response::Lacking(standing)) = response else {
+            *since = None;
+            return false;
+        };
+        needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
+    }
+    now.since(*since.get_or_insert(now)) >= needed
 }
 
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.

@@ -203,10 +203,8 @@ fn held_history_waits_for_members_whose_read_errors_pass() {
     let mut group = with_lost_held_history(MEMBERS.len());
     for peer in &mut group.replicas[1..] {
         peer.engine_mut().make_unreadable(Space::Log, Span::ALL);
-        peer.engine_mut().scrub();
-        peer.work(Mono::ZERO, Job::Repair, &mut Output::default());
-        peer.idle(Mono::ZERO, &mut Output::default());
     }
+    // The peers find their errors only when they are asked.
     group.wait(TICK * 100);
     assert!(group.replicas[0].is_damaged());
     for peer in &mut group.replicas[1..] {

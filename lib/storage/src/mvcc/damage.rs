@@ -53,7 +53,7 @@ pub struct Damage {
     /// Whether compacted changes are missing, and a hold keeps the sweep from passing them. They are
     /// fetched meanwhile if another store has them.
     pub awaits_hold: bool,
-    /// Whether a hold keeps compacted history, so that no further compaction ends damage there.
+    /// Whether a hold keeps compacted history, whose damage a further compaction may not end.
     pub is_history_held: bool,
     /// Whether nothing is left but the history of keys that were changed while they were missing.
     pub awaits_compaction: bool,

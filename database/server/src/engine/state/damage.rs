@@ -283,10 +283,12 @@ fn describe(report: &DamageReport) -> Option<String> {
              `synod del --escaped`, or stop the member and run `synod salvage`"
         }
     };
-    let advises_compaction = report.is_unrepaired && damage.newest == 0 && report.stalled_at.is_none();
+    let has_obstacle = damage.lacks_room || damage.lacks_original || report.is_being_replaced;
+    let is_past = damage.newest == 0 && report.stalled_at.is_none();
+    let advises_compaction = report.is_unrepaired && is_past && !has_obstacle;
     let held = if advises_compaction && damage.is_history_held && !awaits_hold {
-        ". A compaction does not help while that history is kept for a standby, a backup or a copy of a \
-         shard, so let these catch up first"
+        ". History that is kept for a standby, a backup or a copy of a shard may stay damaged after that, \
+         until it is no longer kept"
     } else {
         ""
     };
@@ -376,9 +378,9 @@ mod tests {
         let mut report = DamageReport::default();
         report.damage.history = 1;
         report.is_unrepaired = true;
-        assert!(!describe(&report).unwrap().contains("catch up first"));
+        assert!(!describe(&report).unwrap().contains("no longer kept"));
         report.damage.is_history_held = true;
-        assert!(describe(&report).unwrap().ends_with("let these catch up first"));
+        assert!(describe(&report).unwrap().ends_with("until it is no longer kept"));
     }
 
     #[test]
