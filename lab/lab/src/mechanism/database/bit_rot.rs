@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_database::node::{Node, Reply};
-use synod_database::raft::Mode;
+use synod_database::raft::{Mode, Role};
 use synod_database::replica::{DamageReport, Replica};
 use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
@@ -239,7 +239,8 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
         members.iter().partition(|node| view.replica(**node).is_some_and(|it| needs_copy(it.damage())));
     let log = |node: &NodeId| view.node(*node).map(|it| it.raft().log());
     // Only a leader sends entries, even if the log of a follower reaches further back.
-    let leads = |node: &NodeId| view.node(*node).is_some_and(|it| it.raft().is_established());
+    // It may never commit an entry of its term, since members that wait take no further ones.
+    let leads = |node: &NodeId| view.node(*node).is_some_and(|it| it.raft().role() == Role::Leader);
     let leader = damaged.iter().find(|node| leads(node)).and_then(|node| view.node(*node));
     let senders = damaged.iter().filter(|node| leader.is_none() || leads(node));
     let base = senders.filter_map(log).map(|log| log.base().index).min();
