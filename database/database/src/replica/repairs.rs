@@ -116,6 +116,8 @@ struct Questions {
     /// When the postponed questions are asked again, once nothing else is left to do.
     retry_at: Option<Mono>,
     pause: Duration,
+    /// When the first of the rounds has ended that have made the pause grow.
+    pause_grows_since: Mono,
     /// What the members have said about the questions that were postponed since the last retry.
     refusals: Vec<(NodeId, Option<Standing>)>,
     /// Whether the last round has left only damage that ends after the member's own sweep.
@@ -515,7 +517,7 @@ impl Questions {
         self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && self.refusals.is_empty());
         let is_new_round = self.retry_at.is_none();
         if is_new_round {
-            self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+            self.lengthen_pause(now);
         }
         let entry = base.state.point.index.next();
         // A member that is ahead may have compacted it, and then this one is about to.
@@ -581,6 +583,16 @@ impl Questions {
             is_stalled && (base.state.point.index >= entry || base.impairment.tolerance == Tolerance::Strict);
         let due = now + if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
         *self.retry_at.insert(self.retry_at.map_or(due, |at| at.min(due)))
+    }
+
+    /// Doubles the pause after a round, but no faster than the time passes. Further damage and
+    /// waiting entries bring rounds early, and a long pause makes the history count as lost.
+    fn lengthen_pause(&mut self, now: Mono) {
+        if self.pause.is_zero() {
+            self.pause_grows_since = now;
+        }
+        let passed = now.since(self.pause_grows_since);
+        self.pause = (self.pause * 2).min(passed + PAUSE_MIN).clamp(PAUSE_MIN, PAUSE_MAX);
     }
 
     /// Decides how to get past an `entry` with the data of members that have applied it.

@@ -233,3 +233,22 @@ fn held_history_is_given_up_only_when_every_member_has_said_that_it_lacks_it() {
     assert_eq!(group.replicas[0].view().oldest_revision(&Span::ALL), Ok(5));
     assert_eq!(group.damage().history_given_up_below, Some(5));
 }
+
+#[test]
+fn a_burst_of_findings_does_not_delay_the_repair_after_a_passing_error() {
+    let mut group = with_lost_held_history(MEMBERS.len());
+    group.wait(TICK * 10);
+    for replica in &mut group.replicas {
+        replica.engine_mut().make_unreadable(Space::Current, Span::ALL);
+    }
+    // Each finding begins another round at once.
+    for _ in 0..10 {
+        group.replicas[0].engine_mut().make_unreadable(Space::Milestone, Span::ALL);
+        group.replicas[0].engine_mut().scrub();
+        group.work(Job::Repair);
+    }
+    assert!(group.damage().is_unrepaired, "{:?}", group.damage());
+    group.replicas[0].engine_mut().end_read_errors();
+    group.wait(TICK * 10);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+}
