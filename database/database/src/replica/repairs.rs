@@ -140,6 +140,9 @@ struct Questions {
     seems_spare: Option<SeemsSpare>,
     /// Since when every member has answered each question, and none has helped.
     refused_since: Option<Mono>,
+    /// Whether a question has gone to other members in vain, since the last news or help. Unlike
+    /// `refusals`, it lasts through a retry.
+    has_asked_in_vain: bool,
     history_given_up_below: Option<Revision>,
     refused: u64,
     restored: u64,
@@ -186,7 +189,7 @@ impl<K: Kv> Repairs<K> {
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
         // The sweep does not come while the history is held, and that was asked for.
-        let is_held_in_vain = damage.awaits_hold && !questions.refusals.is_empty();
+        let is_held_in_vain = damage.awaits_hold && questions.has_asked_in_vain;
         let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
         DamageReport {
             is_unrepaired: is_given_up && (is_last_copy || !ends_by_sweep),
@@ -295,6 +298,7 @@ impl Questions {
         if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
             (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
             self.refused_since = None;
+            self.has_asked_in_vain = false;
             self.restored += state.store.take_restored();
             // The rest of the damage may wait for the sweep.
             base.impairment.pauses_upkeep = false;
@@ -399,6 +403,7 @@ impl Questions {
         self.may_recover_at = None;
         self.seems_spare = None;
         self.refused_since = None;
+        self.has_asked_in_vain = false;
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
             base.begin_persist(out);
@@ -470,6 +475,7 @@ impl Questions {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
+        self.has_asked_in_vain |= !asked.responses.is_empty();
         let is_refused = is_refused_for_good(now, &asked.responses, &mut self.refused_since);
         for (peer, response) in std::mem::take(&mut asked.responses) {
             let standing =
@@ -480,7 +486,11 @@ impl Questions {
         }
         if is_refused {
             let given_up = unless_damaged(base.state.store.postpone_refused_repair());
-            self.history_given_up_below = given_up.ok().flatten().or(self.history_given_up_below);
+            if let Ok(Some(revision)) = given_up {
+                self.history_given_up_below = Some(revision);
+                // Nobody has been asked about the next hole yet.
+                self.refused_since = None;
+            }
         } else {
             base.state.store.postpone_repair();
         }

@@ -252,3 +252,54 @@ fn a_burst_of_findings_does_not_delay_the_repair_after_a_passing_error() {
     group.wait(TICK * 10);
     assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
 }
+
+/// Three replicas that hold twenty compacted revisions for a backup.
+fn with_long_held_history() -> Group {
+    let record = Record { line: 1, writer: 1, saved: SAVED, holds_history: true, ..Record::default() };
+    let mut changes = vec![Change::Backup(Box::new(RecordChange::Begin(record)))];
+    changes.extend(std::iter::repeat_n(Change::Store(put("k", 0)), 24));
+    changes.push(Change::Store(Operation::Compact { revision: 24 }));
+    let entries = Vec::from_iter((1..).zip(changes).map(|(index, change)| entry(index, INTERNAL, change)));
+    let mut replicas = Vec::from(MEMBERS.map(|id| open_member(id, MemoryKv::new())));
+    for replica in &mut replicas {
+        apply(replica, &entries);
+        while replica.idle(Mono::ZERO, &mut Output::default()) {}
+    }
+    Group { replicas, now: Mono::ZERO, was_unrepaired: false, silent: None }
+}
+
+/// The block of the log of changes that has one revision.
+fn changes_of(revision: i64) -> Span {
+    Span::prefix(revision.to_be_bytes().to_vec().into())
+}
+
+#[test]
+fn each_hole_in_held_history_has_its_own_time_for_answers() {
+    let mut group = with_long_held_history();
+    for replica in &mut group.replicas {
+        replica.engine_mut().damage_block(Space::Log, changes_of(6));
+        replica.engine_mut().damage_block(Space::Log, changes_of(16));
+        replica.engine_mut().scrub();
+    }
+    while group.damage().history_given_up_below.is_none() {
+        assert!(group.now < Mono::ZERO + ONE_TRANSFER * 2, "{:?}", group.damage());
+        group.wait(TICK);
+    }
+    group.wait(TICK * 10);
+    assert!(group.damage().history_given_up_below < Some(16), "{:?}", group.damage());
+}
+
+#[test]
+fn held_history_stays_unrepaired_while_a_silent_member_is_asked_again() {
+    let mut group = with_long_held_history();
+    group.silent = Some(PEER);
+    for rank in [0, 2] {
+        group.replicas[rank].engine_mut().damage_block(Space::Log, changes_of(6));
+        group.replicas[rank].engine_mut().scrub();
+    }
+    group.wait(TICK * 30);
+    for _ in 0..200 {
+        assert!(group.damage().is_unrepaired, "{:?}", group.damage());
+        group.wait(TICK);
+    }
+}

@@ -50,8 +50,8 @@ pub struct Damage {
     pub awaits_sweep: bool,
     /// Whether any compacted changes are missing. No gap in the history is closed before theirs.
     pub has_compacted_gap: bool,
-    /// Whether compacted changes are missing, and a hold keeps the sweep from passing them. They are
-    /// fetched meanwhile if another store has them.
+    /// Whether compacted changes are missing, and a hold keeps the sweep from passing them. They
+    /// are fetched meanwhile if another store has them.
     pub awaits_hold: bool,
     /// Whether a hold keeps compacted history, whose damage a further compaction may not end.
     pub is_history_held: bool,

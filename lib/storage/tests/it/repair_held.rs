@@ -92,8 +92,8 @@ fn silence_gives_up_no_held_history() {
 // hole, and then the damage ends.
 #[test]
 fn a_hole_that_nobody_fills_ends_the_earlier_history_alone() {
-    // The lost versions of `Past` were superseded by the revisions up to 19. A gap of `Log` also has
-    // the revision with which the next block begins.
+    // The lost versions of `Past` were superseded by the revisions up to 19. A gap of `Log` also
+    // has the revision with which the next block begins.
     let holes = [(Space::Log, 22, 24, 26), (Space::Log, 25, 35, COMPACTED), (Space::Past, 6, 9, 19)];
     for (space, first, last, whole_from) in holes {
         let mut store = held_store();
