@@ -122,7 +122,9 @@ impl<K: Kv> Store<K> {
         while self.overlay.has_originals {
             match self.repair_step(&[Span::ALL]) {
                 Ok(RepairStep::Idle) => break,
-                Ok(RepairStep::Ask(_)) => _ = self.postpone_refused_repair()?,
+                Ok(RepairStep::Ask(_)) => {
+                    self.postpone_refused_repair()?;
+                }
                 Ok(RepairStep::Worked) => {}
                 Err(error) if error.is_damage() && self.review_damage()? => {}
                 Err(error) if error.is_damage() => break,
@@ -166,7 +168,11 @@ impl<K: Kv> Store<K> {
     #[doc(hidden)]
     pub fn postpone_refused_repair(&mut self) -> Result<Option<Revision>, StoreError> {
         let may_come_back = self.repair.asked.as_ref().is_some_and(|asked| self.may_originals_answer(asked));
-        let Some(base) = self.end_of_held_hole().filter(|_| !may_come_back) else {
+        if may_come_back {
+            self.postpone_repair();
+            return Ok(None);
+        }
+        let Some(base) = self.end_of_held_hole() else {
             self.postpone_repair();
             return Ok(None);
         };
