@@ -21,7 +21,7 @@
 //!
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -138,8 +138,8 @@ struct Questions {
     may_recover_at: Option<Index>,
     /// The first of the successive rounds that have suggested so.
     seems_spare: Option<SeemsSpare>,
-    /// Since when every member has answered each question, and none has helped.
-    refused_since: Option<Mono>,
+    /// Since when every member has refused each hole in held history, by the end of the hole.
+    refused_since: BTreeMap<Revision, Mono>,
     /// Whether a question has gone to other members in vain, since the last news or help. Unlike
     /// `refusals`, it lasts through a retry.
     has_asked_in_vain: bool,
@@ -297,7 +297,7 @@ impl Questions {
         self.fetched_bytes += answer.len() as u64;
         if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
             (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
-            self.refused_since = None;
+            self.refused_since.clear();
             self.has_asked_in_vain = false;
             self.restored += state.store.take_restored();
             // The rest of the damage may wait for the sweep.
@@ -402,7 +402,7 @@ impl Questions {
         self.refusals.clear();
         self.may_recover_at = None;
         self.seems_spare = None;
-        self.refused_since = None;
+        self.refused_since.clear();
         self.has_asked_in_vain = false;
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
@@ -476,7 +476,9 @@ impl Questions {
             return Some(asked.waits.1);
         }
         self.has_asked_in_vain |= !asked.responses.is_empty();
-        let is_refused = is_refused_for_good(now, &asked.responses, &mut self.refused_since);
+        let hole = base.state.store.end_of_held_hole();
+        let is_refused =
+            hole.is_some_and(|end| is_refused_for_good(now, &asked.responses, self.refused_since.entry(end)));
         for (peer, response) in std::mem::take(&mut asked.responses) {
             let standing =
                 if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
@@ -488,8 +490,9 @@ impl Questions {
             let given_up = unless_damaged(base.state.store.postpone_refused_repair());
             if let Ok(Some(revision)) = given_up {
                 self.history_given_up_below = Some(revision);
-                // Nobody has been asked about the next hole yet.
-                self.refused_since = None;
+                // The next hole has its own time, which a long pause would only stretch.
+                self.pause = Duration::ZERO;
+                self.retry_at = None;
             }
         } else {
             base.state.store.postpone_repair();
@@ -645,22 +648,24 @@ impl Questions {
     }
 }
 
-/// Whether all members have refused for so long that held history may be given up. `since` is the
-/// beginning of that time, which this updates.
+/// Whether all members have refused a hole for so long that held history may be given up. `since`
+/// has the beginning of that time, which this updates.
 fn is_refused_for_good(
     now: Mono,
     responses: &BTreeMap<NodeId, Option<Response>>,
-    since: &mut Option<Mono>,
+    since: btree_map::Entry<'_, Revision, Mono>,
 ) -> bool {
     let mut needed = Duration::ZERO;
     for response in responses.values() {
         let Some(Response::Lacking(standing)) = response else {
-            *since = None;
+            if let btree_map::Entry::Occupied(since) = since {
+                since.remove();
+            }
             return false;
         };
         needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
     }
-    now.since(*since.get_or_insert(now)) >= needed
+    now.since(*since.or_insert(now)) >= needed
 }
 
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.

@@ -287,6 +287,47 @@ fn each_hole_in_held_history_has_its_own_time_for_answers() {
     }
     group.wait(TICK * 10);
     assert!(group.damage().history_given_up_below < Some(16), "{:?}", group.damage());
+    group.wait(ONE_TRANSFER * 2);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+}
+
+#[test]
+fn a_hole_does_not_inherit_the_time_of_one_that_an_original_has_filled() {
+    let mut group = with_long_held_history();
+    for replica in &mut group.replicas {
+        replica.engine_mut().make_unreadable(Space::Log, changes_of(6));
+        replica.engine_mut().damage_block(Space::Log, changes_of(16));
+        replica.engine_mut().scrub();
+    }
+    group.wait(ONE_TRANSFER);
+    group.replicas[0].engine_mut().end_read_errors();
+    // The next retry is due within this time, and the second hole needs as long again.
+    group.wait(Duration::from_secs(30));
+    assert_eq!(group.damage().history_given_up_below, None);
+    group.wait(ONE_TRANSFER * 3);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
+}
+
+// Guarantee (damage): A peer that has only the beginning of a hole does not keep the repair from
+// ending.
+#[test]
+fn a_hole_whose_beginning_alone_can_be_fetched_is_given_up() {
+    let mut group = with_long_held_history();
+    let from_six = Span { start: changes_of(6).start, end: changes_of(16).end };
+    group.replicas[0].engine_mut().damage_block(Space::Log, from_six);
+    for peer in &mut group.replicas[1..] {
+        peer.engine_mut().damage_block(Space::Log, changes_of(16));
+    }
+    for replica in &mut group.replicas {
+        replica.engine_mut().scrub();
+    }
+    group.wait(TICK * 10);
+    let fetched_bytes = group.damage().fetched_bytes;
+    assert!(fetched_bytes > 0);
+    group.wait(ONE_TRANSFER / 2);
+    assert_eq!(group.damage().fetched_bytes, fetched_bytes);
+    group.wait(ONE_TRANSFER * 2);
+    assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
 }
 
 #[test]

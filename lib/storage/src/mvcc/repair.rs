@@ -154,7 +154,9 @@ impl<K: Kv> Store<K> {
                 let gaps = self.overlay.gaps.of(Space::Current);
                 repair.postponed.extend(gaps.filter(|gap| gap.span.overlaps(&span)).cloned());
             }
-            Some(Question::Changes { .. }) => repair.postponed.extend(repair.fill.take().map(|it| it.gap)),
+            Some(Question::Changes { .. }) => {
+                repair.postponed.extend(repair.fill.as_ref().map(|fill| fill.gap.clone()));
+            }
             None => {}
         }
     }
@@ -190,7 +192,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// The revision after the compacted history that the open question is about, if there is any.
-    fn end_of_held_hole(&self) -> Option<Revision> {
+    #[doc(hidden)]
+    pub fn end_of_held_hole(&self) -> Option<Revision> {
         let compacted = self.state.compacted;
         match self.repair.asked.as_ref()? {
             Question::Changes { changes, .. } if revision_of(&changes.start) < compacted => {
@@ -674,14 +677,16 @@ impl<K: Kv> Store<K> {
         let changes = gap.span.intersection(&kept);
         // A peer has the pointers of all changes after its oldest revision.
         let oldest_needed = from.max(revision_of(&changes.start) - 1);
-        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
+        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes && fill.held == held);
         let mut fill = fill.unwrap_or_else(|| Fill {
             gap: gap.clone(),
             from,
             next: changes.start.clone(),
             changes,
             keys: held.to_vec(),
+            held: held.to_vec(),
         });
+        fill.gap = gap.clone();
         fill.from = from;
         let Some(keys) = fill.keys.first().cloned() else {
             self.overlay.gaps.close(Space::Log, &fill.changes);

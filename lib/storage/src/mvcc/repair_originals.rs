@@ -20,7 +20,7 @@ use super::{
     copy::CopiedChange,
     deletions::Deletions,
     gaps::Gaps,
-    record::Version,
+    record::{Version, damaged},
     repair_messages::{Answer, Question},
 };
 use crate::kv::{Direction, Kv, Reader, Space, Span, successor};
@@ -89,12 +89,21 @@ impl<K: Kv> Store<K> {
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
             // A salvage may have lost the lease.
             if let Some(version) = version
-                && (version.lease == 0 || self.has_lease(version.lease)?)
+                && (version.lease == 0
+                    || self.has_lease(version.lease)?
+                    || self.is_being_deleted(&key, &version)?)
             {
                 versions.push(CopiedChange { key, position: version.position, version: Some(version) });
             }
         }
         Ok(Some(OriginalKeys { span, versions, is_complete }))
+    }
+
+    /// Whether a range tombstone hides a version. Such a version must be restored even if its lease
+    /// has ended since: only its expansion logs the deletion and removes the attachment.
+    pub(super) fn is_being_deleted(&self, key: &[u8], version: &Version) -> Result<bool, StoreError> {
+        let deletion = self.overlay.tombstones.deletion(key, &version.encode_current());
+        Ok(deletion.map_err(damaged(Space::Current))?.is_some())
     }
 
     pub(super) fn original(&self, age: usize) -> Option<View<K::Snapshot>> {

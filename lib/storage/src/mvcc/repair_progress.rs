@@ -42,7 +42,8 @@ pub(super) struct PointerSearch {
     pub next: Bytes,
 }
 
-/// A gap of `Log` that is being filled, for one span of keys after the other.
+/// A gap of `Log` that is being filled, for one span of keys after the other. It outlasts a
+/// postponement, so that no part is fetched twice.
 #[derive(Clone, Debug)]
 pub(super) struct Fill {
     pub gap: Gap,
@@ -52,6 +53,8 @@ pub(super) struct Fill {
     pub changes: Span,
     pub next: Bytes,
     pub keys: Vec<Span>,
+    /// The store's keys when it began, of which `keys` are left.
+    pub held: Vec<Span>,
 }
 
 /// A walk over `Log` for these gaps of `Past` and `Milestone`.

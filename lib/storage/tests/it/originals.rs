@@ -213,6 +213,32 @@ fn a_new_lease_with_an_old_id_gets_no_keys_from_an_original() {
     assert_eq!(member.get(&key(2)), Some(Some("leased".into())));
 }
 
+// Guarantee (damage): A key that comes back during its deletion gets its event, and leaves its
+// lease, also if that has ended meanwhile.
+#[test]
+fn a_deletion_that_is_under_way_ends_as_at_a_sound_store() {
+    let mut store = open(MemoryKv::new());
+    let mut sound = open(MemoryKv::new());
+    for one in [&mut store, &mut sound] {
+        apply(one, &Operation::LeaseGrant { id: 1, ttl_seconds: 9 });
+        for number in 0..10 {
+            apply(one, &Operation::Put(PutRequest { lease: 1, ..put(key(number), "leased") }));
+        }
+        apply(one, &delete_all());
+        apply(one, &Operation::LeaseRevoke { id: 1 }).outcome.unwrap();
+        one.flush().unwrap();
+        assert!(one.has_range_tombstones());
+    }
+    store.engine_mut().make_unreadable(Space::Current, Span::ALL);
+    store.engine().scrub();
+    while repair_step(&mut store, None) {}
+    store.engine_mut().end_read_errors();
+    repair_without_peer(&mut store);
+    sweep(&mut store, 100);
+    sweep(&mut sound, 100);
+    assert!(compare(&store.view(), &sound.view(), &mut Random(1)));
+}
+
 #[test]
 fn a_change_takes_its_key_from_an_original_before_it_gives_it_up() {
     let mut member = Member::with_keys(10, 8);
@@ -478,8 +504,7 @@ fn wait_for_errors<T, K: Kv>(
         assert_eq!(applied, apply(&mut sound, &operation), "seed {seed}, entry {index}");
         sweep(&mut sound, 100);
         match random.below(12) {
-            // An original has no events of a large deletion that was under way.
-            0 | 1 if !store.has_range_tombstones() => harm(&mut member, &mut random),
+            0 | 1 => harm(&mut member, &mut random),
             2..8 => _ = unless_damaged(store.compact_step(5)),
             _ => {}
         }
@@ -496,6 +521,10 @@ fn wait_for_errors<T, K: Kv>(
 fn a_store_that_waits_for_its_files_is_as_if_nothing_had_happened() {
     for seed in runs(4) {
         let harm = |member: &mut Member, random: &mut Random| {
+            // An original has no events of a large deletion that was under way.
+            if member.store().has_range_tombstones() {
+                return;
+            }
             hide_any(member, random);
             if random.one_in(3) {
                 member.restart();
@@ -509,6 +538,9 @@ fn a_store_that_waits_for_its_files_is_as_if_nothing_had_happened() {
 fn the_same_holds_for_any_block() {
     let harm = |store: &mut Store<MemoryKv>, random: &mut Random| {
         let space = Space::ALL[random.below(6) as usize];
+        // An original has no events of a large deletion that was under way, but it has the keys.
+        let is_history = matches!(space, Space::Log | Space::Past | Space::Milestone);
+        let space = if is_history && store.has_range_tombstones() { Space::Current } else { space };
         let entries = store.engine().scan_heads(space, Span::ALL, Direction::Forward);
         let keys = Vec::from_iter(entries.map(|entry| entry.unwrap().0));
         let first = random.below(keys.len() as u64 + 1) as usize;
