@@ -21,7 +21,7 @@
 //!
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -138,8 +138,9 @@ struct Questions {
     may_recover_at: Option<Index>,
     /// The first of the successive rounds that have suggested so.
     seems_spare: Option<SeemsSpare>,
-    /// Since when every member has refused each hole in held history, by the end of the hole.
-    refused_since: BTreeMap<Revision, Mono>,
+    /// Since when every member has refused a question about held history, by the question's name.
+    /// A refusal says nothing about another question, not even about the rest of the same hole.
+    refused_since: BTreeMap<u64, Mono>,
     /// Whether a question has gone to other members in vain, since the last news or help. Unlike
     /// `refusals`, it lasts through a retry.
     has_asked_in_vain: bool,
@@ -475,11 +476,14 @@ impl Questions {
             asked.waits = (None, now + POLL);
             return Some(asked.waits.1);
         }
-        self.has_asked_in_vain |= !asked.responses.is_empty();
-        let hole = base.state.store.end_of_held_hole();
-        let is_refused =
-            hole.is_some_and(|end| is_refused_for_good(now, &asked.responses, self.refused_since.entry(end)));
-        for (peer, response) in std::mem::take(&mut asked.responses) {
+        let name = name_of(&asked.question);
+        let responses = std::mem::take(&mut asked.responses);
+        self.has_asked_in_vain |= !responses.is_empty();
+        let mut is_refused = false;
+        if base.state.store.asks_for_held_history() {
+            is_refused = self.count_refusal(now, name, &responses);
+        }
+        for (peer, response) in responses {
             let standing =
                 if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
             if !self.refusals.contains(&(peer, standing)) {
@@ -499,6 +503,26 @@ impl Questions {
         }
         (self.asked, self.has_work) = (None, true);
         None
+    }
+
+    /// Notes the `responses` to a question about held history. Returns whether all members have
+    /// refused it for so long that the history may be given up.
+    fn count_refusal(
+        &mut self,
+        now: Mono,
+        name: u64,
+        responses: &BTreeMap<NodeId, Option<Response>>,
+    ) -> bool {
+        let mut needed = Duration::ZERO;
+        for response in responses.values() {
+            let Some(Response::Lacking(standing)) = response else {
+                self.refused_since.remove(&name);
+                return false;
+            };
+            needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
+        }
+        let since = *self.refused_since.entry(name).or_insert(now);
+        now.since(since) >= needed
     }
 
     /// Whether an entry may go on without the previous value, which its event then lacks. A member
@@ -646,26 +670,6 @@ impl Questions {
             self.may_recover_at = Some(entry);
         }
     }
-}
-
-/// Whether all members have refused a hole for so long that held history may be given up. `since`
-/// has the beginning of that time, which this updates.
-fn is_refused_for_good(
-    now: Mono,
-    responses: &BTreeMap<NodeId, Option<Response>>,
-    since: btree_map::Entry<'_, Revision, Mono>,
-) -> bool {
-    let mut needed = Duration::ZERO;
-    for response in responses.values() {
-        let Some(Response::Lacking(standing)) = response else {
-            if let btree_map::Entry::Occupied(since) = since {
-                since.remove();
-            }
-            return false;
-        };
-        needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
-    }
-    now.since(*since.or_insert(now)) >= needed
 }
 
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.

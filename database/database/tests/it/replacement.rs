@@ -308,6 +308,20 @@ fn a_hole_does_not_inherit_the_time_of_one_that_an_original_has_filled() {
     assert!(!group.replicas[0].is_damaged(), "{:?}", group.damage());
 }
 
+#[test]
+fn the_rest_of_a_hole_does_not_inherit_the_time_of_its_beginning() {
+    let mut group = with_long_held_history();
+    for replica in &mut group.replicas {
+        replica.engine_mut().make_unreadable(Space::Log, changes_of(6));
+        replica.engine_mut().damage_block(Space::Log, changes_of(7));
+        replica.engine_mut().scrub();
+    }
+    group.wait(ONE_TRANSFER);
+    group.replicas[0].engine_mut().end_read_errors();
+    group.wait(Duration::from_secs(30));
+    assert_eq!(group.damage().history_given_up_below, None);
+}
+
 // Guarantee (damage): A peer that has only the beginning of a hole does not keep the repair from
 // ending.
 #[test]

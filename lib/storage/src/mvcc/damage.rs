@@ -77,12 +77,18 @@ impl<K: Kv> Store<K> {
         self.review_originals();
         self.overlay.kept_values.waived_at.take_if(|revision| *revision != self.state.revision);
         let mut findings = self.overlay.engine.take_findings();
-        let (known, was_sound) = (self.values.entries.len(), self.blocks == Blocks::Sound);
-        self.values.entries.extend(findings.values.drain(..).take(VALUES_MAX.saturating_sub(known)));
+        findings.values.extend(std::mem::take(&mut self.values.unreviewed));
+        let known = self.values.entries.len();
+        let was_sound = self.blocks == Blocks::Sound;
+        for value in findings.values.drain(..) {
+            if self.values.entries.len() < VALUES_MAX {
+                self.values.entries.insert(value);
+            }
+        }
         let has_values = self.values.entries.len() > known;
         if has_values {
             self.values.has_changed = true;
-            self.repair.recheck_values();
+            self.repair.note_new_values();
             self.flush()?;
         }
         self.blocks = findings.blocks;
@@ -118,6 +124,26 @@ impl<K: Kv> Store<K> {
             self.overlay.kept_values.failed_at = Some(self.state.revision);
         }
         Ok(true)
+    }
+
+    /// Checks that a lenient operation has left out only values whose damage was known before it.
+    /// Nobody has been asked for the others, because a strict operation ends at the first.
+    ///
+    /// # Errors
+    /// The damage. The next [`Store::review_damage`] reports all of these values as new.
+    pub(super) fn check_unread_are_known(&mut self) -> Result<(), StoreError> {
+        let Some(error) = &self.overlay.concessions.unread_because else { return Ok(()) };
+        let is_record_full = self.values.entries.len() >= VALUES_MAX;
+        if self.overlay.tolerance != Tolerance::Lenient || is_record_full {
+            return Ok(());
+        }
+        let unread = self.overlay.concessions.unread_keys.iter().map(|key| (Space::Current, key.clone()));
+        let unknown = Vec::from_iter(unread.filter(|value| !self.values.entries.contains(value)));
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        self.values.unreviewed = unknown;
+        Err(error.clone())
     }
 
     /// The revision of the newest original, if that has the versions of the `wanted` one.

@@ -66,6 +66,8 @@ pub(super) fn skipped() -> StoreError {
 pub(super) struct Concessions {
     /// The versions that it has superseded without their values.
     pub unread: BTreeSet<Position>,
+    /// The keys of these versions.
+    pub unread_keys: Vec<Bytes>,
     pub unread_because: Option<StoreError>,
     /// The keys that it has deleted, if there are gaps.
     pub deleted: Vec<Span>,
@@ -95,6 +97,8 @@ pub(super) struct DamagedValues {
     pub entries: BTreeSet<(Space, Bytes)>,
     /// Whether `Meta` has other ones.
     pub has_changed: bool,
+    /// Further ones that an operation has met, for the next review of the damage.
+    pub unreviewed: Vec<(Space, Bytes)>,
 }
 
 impl DamagedValues {
@@ -102,7 +106,7 @@ impl DamagedValues {
     pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
         let mut decoder = Decoder::new(reader.get(Space::Meta, &VALUES_KEY)?.unwrap_or_default());
         let next = || Some((Space::from_number(decoder.byte("").ok()?)?, decoder.bytes("").ok()?));
-        Ok(Self { entries: std::iter::from_fn(next).collect(), has_changed: false })
+        Ok(Self { entries: std::iter::from_fn(next).collect(), ..Self::default() })
     }
 
     pub fn encode(&self) -> Option<Bytes> {

@@ -257,6 +257,7 @@ impl<K> Overlay<K> {
             return Err(error);
         }
         self.concessions.unread.insert(position);
+        self.concessions.unread_keys.push(Bytes::copy_from_slice(key));
         self.concessions.unread_because = Some(error);
         Ok(Some(head))
     }

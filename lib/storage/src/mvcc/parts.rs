@@ -117,7 +117,7 @@ impl<K: Kv> Store<K> {
         run(&mut execution)?;
         let (_, events, created_or_deleted) = execution.finish();
         applied.events = events;
-        self.counts.update(&mut self.overlay, &created_or_deleted)
+        self.end_execution(&created_or_deleted)
     }
 
     fn run_parts(
@@ -161,7 +161,7 @@ impl<K: Kv> Store<K> {
             sub_revisions.resize(execution.event_count(), number);
         }
         let (_, events, created_or_deleted) = execution.finish();
-        self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        self.end_execution(&created_or_deleted)?;
         applied.events = events;
         Ok(parts)
     }

@@ -146,7 +146,7 @@ impl<K: Kv> Store<K> {
                     }
                     None => {
                         repair.unanswered = wanted.iter().map(Wanted::entry).collect();
-                        repair.last_value = repair.unanswered.last().cloned();
+                        repair.pass_value(repair.unanswered.last().cloned());
                     }
                 }
             }
@@ -191,9 +191,14 @@ impl<K: Kv> Store<K> {
         })
     }
 
-    /// The revision after the compacted history that the open question is about, if there is any.
+    /// Whether the open question is about held history, which a refusal would give up.
     #[doc(hidden)]
-    pub fn end_of_held_hole(&self) -> Option<Revision> {
+    pub fn asks_for_held_history(&self) -> bool {
+        self.end_of_held_hole().is_some()
+    }
+
+    /// The revision after the compacted history that the open question is about, if there is any.
+    fn end_of_held_hole(&self) -> Option<Revision> {
         let compacted = self.state.compacted;
         match self.repair.asked.as_ref()? {
             Question::Changes { changes, .. } if revision_of(&changes.start) < compacted => {
@@ -407,6 +412,7 @@ impl<K: Kv> Store<K> {
         if self.repair.search.is_some() {
             return Ok(true);
         }
+        self.repair.has_new_values = false;
         let after = self.repair.last_value.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let entries = self.values.entries.range((after, Bound::Unbounded)).take(VERSIONS_MAX);
         let (entries, mut wanted) = (Vec::from_iter(entries.cloned()), Vec::new());
@@ -501,7 +507,7 @@ impl<K: Kv> Store<K> {
         } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
             // It is gone by now, or the answer does not fit. Neither must be asked for again at
             // once.
-            self.repair.last_value = self.repair.last_value.clone().max(Some(wanted.entry()));
+            self.repair.pass_value(Some(wanted.entry()));
         }
         Ok(())
     }

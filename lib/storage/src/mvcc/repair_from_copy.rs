@@ -248,10 +248,9 @@ impl<K: Kv> Store<K> {
             match fate {
                 Fate::Has(version) => {
                     let tombstone = original.tombstones.deletion(key, &version.encode_current());
-                    let is_gone = tombstone.map_err(damaged(Space::Current))?.is_some()
+                    let is_deleted = tombstone.map_err(damaged(Space::Current))?.is_some()
+                        || loss.deletions.contains(key, version)
                         || (version.lease != 0 && !self.has_lease(version.lease)?);
-                    let is_deleted = loss.deletions.contains(key, version)
-                        || (is_gone && !self.is_being_deleted(key, version)?);
                     if !is_deleted {
                         let position = version.position;
                         versions.push(CopiedChange {

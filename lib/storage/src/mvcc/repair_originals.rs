@@ -87,12 +87,10 @@ impl<K: Kv> Store<K> {
         }
         let mut versions = Vec::new();
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
+            let Some(version) = version else { continue };
             // A salvage may have lost the lease.
-            if let Some(version) = version
-                && (version.lease == 0
-                    || self.has_lease(version.lease)?
-                    || self.is_being_deleted(&key, &version)?)
-            {
+            let lacks_lease = version.lease != 0 && !self.has_lease(version.lease)?;
+            if !lacks_lease || self.is_being_deleted(&key, &version)? {
                 versions.push(CopiedChange { key, position: version.position, version: Some(version) });
             }
         }
@@ -101,7 +99,7 @@ impl<K: Kv> Store<K> {
 
     /// Whether a range tombstone hides a version. Such a version must be restored even if its lease
     /// has ended since: only its expansion logs the deletion and removes the attachment.
-    pub(super) fn is_being_deleted(&self, key: &[u8], version: &Version) -> Result<bool, StoreError> {
+    fn is_being_deleted(&self, key: &[u8], version: &Version) -> Result<bool, StoreError> {
         let deletion = self.overlay.tombstones.deletion(key, &version.encode_current());
         Ok(deletion.map_err(damaged(Space::Current))?.is_some())
     }

@@ -13,6 +13,8 @@ pub(super) struct Repair {
     pub asked: Option<Question>,
     /// The last damaged value that was tried.
     pub last_value: Option<(Space, Bytes)>,
+    /// Whether damaged values have been found since the last question about values was made.
+    pub has_new_values: bool,
     /// The damaged values for which no answer was to be had just now.
     pub unanswered: Vec<(Space, Bytes)>,
     /// The gaps for which no answer was to be had.
@@ -77,6 +79,19 @@ pub(super) struct Walk {
 impl Repair {
     pub fn recheck_values(&mut self) {
         self.last_value = None;
+    }
+
+    /// Begins the round over the damaged values again, whatever becomes of the open question.
+    pub fn note_new_values(&mut self) {
+        self.has_new_values = true;
+        self.recheck_values();
+    }
+
+    /// Goes on after a value that was tried in vain, unless that could skip one that is new.
+    pub fn pass_value(&mut self, value: Option<(Space, Bytes)>) {
+        if !self.has_new_values {
+            self.last_value = self.last_value.take().max(value);
+        }
     }
 
     /// Tries the originals again, unless that is under way.

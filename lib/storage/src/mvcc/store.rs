@@ -451,6 +451,13 @@ impl<K: Kv> Store<K> {
         self.load_size()
     }
 
+    /// Makes the last check that can fail an operation with damage, and then counts its keys. No
+    /// rollback takes the counts back.
+    pub(super) fn end_execution(&mut self, created_or_deleted: &[(Bytes, bool)]) -> Result<(), StoreError> {
+        self.check_unread_are_known()?;
+        self.counts.update(&mut self.overlay, created_or_deleted)
+    }
+
     fn execute(&mut self, operation: &Operation, events: Events) -> Result<Applied, StoreError> {
         let before = self.state;
         let unchanged = |outcome| Applied::without_change(Ok(outcome), before.revision);
@@ -481,7 +488,7 @@ impl<K: Kv> Store<K> {
             }
         };
         let (revision, events, created_or_deleted) = execution.finish();
-        self.counts.update(&mut self.overlay, &created_or_deleted)?;
+        self.end_execution(&created_or_deleted)?;
         if matches!(outcome, Outcome::LeaseRevoke) {
             self.revoked_keys = created_or_deleted.len() as u64;
         }

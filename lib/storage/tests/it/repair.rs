@@ -9,7 +9,7 @@ use synod_storage::{
     mvcc::*,
 };
 
-use crate::common::{Random, apply, put, quick_directory, reading, sweep};
+use crate::common::{Random, apply, delete_all, put, quick_directory, reading, sweep};
 
 const KEYS: u64 = 24;
 const LEASES: i64 = 3;
@@ -384,7 +384,7 @@ fn the_only_copy_goes_on_and_can_be_salvaged() {
                 }
             }
         }
-        apply_alone(&mut store, &crate::common::delete_all()).outcome.unwrap();
+        apply_alone(&mut store, &delete_all()).outcome.unwrap();
         for _ in 0..2 {
             let revision = apply_alone(&mut store, &Operation::Put(put("k00", "v"))).revision;
             apply_alone(&mut store, &Operation::Compact { revision }).outcome.unwrap();
@@ -398,6 +398,65 @@ fn the_only_copy_goes_on_and_can_be_salvaged() {
             store.damage()
         );
     }
+}
+
+/// A store with the keys `a`, `b` and `c`, whose cache is empty.
+fn with_three_keys() -> Store<MemoryKv> {
+    let mut store = open(MemoryKv::new());
+    apply(&mut store, &Operation::Put(put("a", "first")));
+    apply(&mut store, &Operation::Put(put("b", "second")));
+    apply(&mut store, &Operation::Put(put("c", "third")));
+    open(store.into_engine())
+}
+
+fn damage_value(store: &mut Store<MemoryKv>, key: &'static str) {
+    assert!(store.engine_mut().damage_value(Space::Current, &key.into()));
+}
+
+// Guarantee (damage): An entry goes on without a previous value only after the other members have
+// been asked for that value.
+#[test]
+fn a_deletion_gives_up_no_value_that_nobody_was_asked_for() {
+    let mut peer = with_three_keys();
+    damage_value(&mut peer, "a");
+    let mut store = with_three_keys();
+    damage_value(&mut store, "a");
+    damage_value(&mut store, "b");
+    let delete = DeleteRequest { range: KeyRange { key: "a".into(), end: "c".into() }, prev_kv: false };
+    let delete = Operation::Delete(delete);
+    let mut attempts = [Tolerance::Strict, Tolerance::Lenient, Tolerance::Lenient].into_iter();
+    let applied = loop {
+        store.set_tolerance(attempts.next().expect("the deletion goes on without the first value"));
+        if let Some(applied) = unless_damaged(store.apply(4, &delete, Events::Collect)) {
+            break applied;
+        }
+        store.set_tolerance(Tolerance::Strict);
+        while repair_step(&mut store, Some(&peer)) {}
+    };
+    let previous = applied.events.into_iter().map(|event| event.prev_kv.map(|it| it.value));
+    assert_eq!(Vec::from_iter(previous), [None, Some("second".into())]);
+    store.flush().unwrap();
+    let mut sound = with_three_keys();
+    apply(&mut sound, &delete);
+    let counts = |store: &Store<MemoryKv>| {
+        Vec::from_iter(store.engine().scan(Space::Count, Span::ALL, Direction::Forward))
+    };
+    assert_eq!(counts(&store), counts(&sound), "an attempt that fails counts no deletion");
+}
+
+#[test]
+fn a_value_that_is_found_during_a_question_is_asked_for_in_the_same_round() {
+    let mut peer = with_three_keys();
+    damage_value(&mut peer, "b");
+    let mut store = with_three_keys();
+    damage_value(&mut store, "b");
+    store.engine().scrub();
+    store.review_damage().unwrap();
+    assert!(matches!(store.repair_step(&[Span::ALL]), Ok(RepairStep::Ask(_))));
+    damage_value(&mut store, "a");
+    store.engine().scrub();
+    while repair_step(&mut store, Some(&peer)) {}
+    assert_eq!(store.view().range(&reading(KeyRange::key("a"))).unwrap().kvs[0].value, "first");
 }
 
 #[test]
