@@ -1,7 +1,25 @@
 //! Hunts in a move from etcd, with and without its planted bugs.
 
+use std::time::Duration;
+
+use synod_database::raft::Configuration;
+use synod_database::replica::ReplicaConfig;
 use synod_lab::catalogue::entry;
+use synod_machine::NodeId;
 use synod_sim::Hunt;
+use synod_storage::mvcc::{Operation, PutRequest};
+
+use self::model::etcd::Etcd;
+use self::model::judge::Judge;
+
+/// The judge is private, and a seed loses a rare case with any change of the timing.
+#[allow(unused, reason = "the test needs only a part")]
+#[path = "../../src/mechanism/moving"]
+mod model {
+    pub mod etcd;
+    pub mod history;
+    pub mod judge;
+}
 
 const RUNS: u64 = 80;
 /// The most runs until a bug is found.
@@ -35,5 +53,24 @@ fn every_planted_bug_is_found_in_a_run_that_is_correct_without_it() {
         };
         let seed = (1..=RUNS_MAX).find(shows).unwrap_or_else(|| panic!("{} is not found", weakness.name));
         println!("{:<28} found in run {seed}", weakness.name);
+    }
+}
+
+#[test]
+fn a_stray_version_ends_the_way_back_until_a_compaction_removes_it() {
+    let etcd_with = |first_value: &'static str| {
+        let mut etcd = Etcd::new(false);
+        for (key, value) in [("k", first_value), ("other", "second"), ("k", "third")] {
+            let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
+            etcd.execute(&Operation::Put(put), Duration::ZERO).expect("it has no fence");
+        }
+        etcd
+    };
+    let mut judge = Judge::new(ReplicaConfig::new(NodeId(1), Configuration::of([NodeId(1)])));
+    judge.observe(&etcd_with("first"), Duration::ZERO).expect("it is the only history");
+    let mut etcd = etcd_with("stray");
+    for (revision, is_lost) in [(3, true), (4, false)] {
+        etcd.execute(&Operation::Compact { revision }, Duration::ZERO).expect("it has that revision");
+        assert_eq!(judge.has_lost_way_back(&etcd), is_lost, "after a compaction at {revision}");
     }
 }

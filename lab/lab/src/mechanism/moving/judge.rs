@@ -326,7 +326,9 @@ impl Judge {
     /// Whether all that etcd can show up to a revision is part of the history.
     fn agrees_with(&self, etcd: &Etcd, revision: Revision) -> bool {
         let is_equal = |at: Revision| etcd.versions[at as usize].changes == self.history[at as usize].changes;
-        self.has_keys(&etcd.versions[revision as usize].view) && (etcd.compacted()..=revision).all(is_equal)
+        let has_keys = |at: Revision| self.has_keys(&etcd.versions[at as usize].view);
+        // A compaction keeps the versions that its revision shows, however old they are.
+        has_keys(revision) && has_keys(etcd.compacted()) && (etcd.compacted()..=revision).all(is_equal)
     }
 
     fn has_keys(&self, view: &StoreView) -> bool {
