@@ -181,7 +181,8 @@ async fn pass_on(
     let view = host.view()?;
     let state = MoveState::of(&view)?;
     let is_kept = match (operation, &executed.outcome) {
-        (Operation::LeaseGrant { id, .. }, _) => view.lease_ttl_seconds(*id)?.is_some(),
+        // A shorter lease is an earlier one with the same id.
+        (_, &Outcome::LeaseGrant { id, ttl_seconds }) => view.lease_ttl_seconds(id)? >= Some(ttl_seconds),
         (Operation::LeaseRevoke { id }, _) => view.lease_ttl_seconds(*id)?.is_none(),
         (Operation::Compact { revision }, _) => view.compacted() >= *revision,
         (_, outcome) => has_made_revision(outcome),

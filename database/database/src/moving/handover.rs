@@ -14,7 +14,7 @@ use super::feedback::Feedback;
 use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
 use super::leader::Leader;
 use super::standby::is_fence_by_hand;
-use super::upkeep::fence;
+use super::upkeep::{REREAD_LEASES_MAX, fence};
 use crate::move_state::{Order, Phase, Step};
 
 /// The units of time for which clients may have to wait.
@@ -25,8 +25,6 @@ const RENEWAL_UNITS_MAX: u32 = 3;
 const RETRY_UNITS: u32 = 15;
 /// The units of time in which one cluster has to come close to the other.
 const APPROACH_UNITS: u32 = 30;
-/// Up to so many leases are all read again under the fence, in case that an id was used again.
-const REREAD_LEASES_MAX: usize = 1_000;
 
 impl<H: Host> Leader<'_, H> {
     pub async fn switch_on_order(&self) -> Result<(), MoveError> {
@@ -264,7 +262,12 @@ impl<H: Host> Leader<'_, H> {
         let last_leases = async {
             if !self.has(MoveFlaw::LeasesBeforeFence) {
                 let ids = self.source().leases().await?;
-                leases.retain(|id, _| ids.len() > REREAD_LEASES_MAX && ids.contains(id));
+                if ids.len() <= REREAD_LEASES_MAX {
+                    leases.clear();
+                }
+                // If the copy has another time, a client may have used the id again meanwhile.
+                let own = self.own_leases()?;
+                leases.retain(|id, ttl| ids.contains(id) && own.get(id) == Some(ttl));
                 let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
                 leases.extend(self.renew(new).await?);
                 // Its keys are still there, and the source deletes them when the fence is lifted.

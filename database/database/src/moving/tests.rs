@@ -4,6 +4,7 @@
 mod costs;
 mod other_history;
 mod primary;
+mod reused_ids;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,6 +19,16 @@ pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
+/// Up to so many leases are all read again, in case that an id was used again.
+pub(super) const REREAD_LEASES_MAX: usize = 1_000;
+
+/// The leases whose times the source is asked for.
+#[derive(Clone, Copy, PartialEq)]
+enum Times {
+    Unknown,
+    /// The list of ids does not show that a lease has ended, and another one has got its id.
+    All,
+}
 
 /// What the copy has had before the source was asked for its leases.
 pub(super) struct LeaseBaseline {
@@ -37,11 +47,15 @@ pub fn is_fence(member_id: u64) -> bool {
     member_id >> 48 == FENCE_PREFIX
 }
 
+/// The ids in which two sets of leases differ.
+fn changed_leases(from: &BTreeMap<LeaseId, i64>, to: &BTreeMap<LeaseId, i64>) -> Vec<LeaseId> {
+    let ids = to.keys().chain(from.keys().filter(|id| !to.contains_key(id)));
+    ids.filter(|id| from.get(id) != to.get(id)).copied().collect()
+}
+
 /// The steps that turn one set of leases into another.
 pub(super) fn lease_steps(from: &BTreeMap<LeaseId, i64>, to: &BTreeMap<LeaseId, i64>) -> Vec<Step> {
-    let ids = to.keys().chain(from.keys().filter(|id| !to.contains_key(id)));
-    let changed: Vec<_> =
-        ids.filter(|id| from.get(id) != to.get(id)).map(|id| (*id, to.get(id).copied())).collect();
+    let changed: Vec<_> = changed_leases(from, to).into_iter().map(|id| (id, to.get(&id).copied())).collect();
     changed.chunks(ENTRY_LEASES_MAX).map(|part| Step::Leases(part.to_vec())).collect()
 }
 
@@ -85,6 +99,10 @@ impl<H: Host> Leader<'_, H> {
     }
 
     pub async fn follow_leases_and_compactions(&self) -> Result<(), MoveError> {
+        self.follow_leases_and_compactions_with(Times::Unknown).await
+    }
+
+    async fn follow_leases_and_compactions_with(&self, times: Times) -> Result<(), MoveError> {
         // A switch sets the leases itself, and older knowledge must not overwrite them.
         let epoch = self.host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state.epoch;
         if self.is_standby() {
@@ -93,19 +111,18 @@ impl<H: Host> Leader<'_, H> {
         // The own ones come first, so that a lease that was just granted does not count as ended.
         let own = self.lease_baseline()?;
         let mut theirs = BTreeMap::new();
-        let mut unknown = Vec::new();
+        let mut wanted = Vec::new();
         for id in self.source().leases().await? {
             match own.leases.get(&id) {
-                None | Some(&UNKNOWN_TTL) => unknown.push(id),
-                Some(ttl) => drop(theirs.insert(id, *ttl)),
+                Some(&ttl) if ttl != UNKNOWN_TTL && times == Times::Unknown => {
+                    theirs.insert(id, ttl);
+                }
+                _ => wanted.push(id),
             }
         }
-        for ids in unknown.chunks(LEASE_REQUESTS_MAX) {
-            let requests: Vec<_> = ids.iter().map(|id| self.source().lease(*id)).collect();
-            let found = try_join_all(requests).await?;
-            theirs.extend(ids.iter().zip(found).filter_map(|(id, lease)| Some((*id, lease?.0))));
-        }
-        if own.leases != theirs {
+        theirs.extend(self.read_leases(&wanted).await?);
+        let changed = changed_leases(&own.leases, &theirs);
+        if !changed.is_empty() {
             // The keys of an ended lease go before it.
             self.catch_up().await?;
             self.confirm_same_history().await?;
@@ -118,8 +135,37 @@ impl<H: Host> Leader<'_, H> {
                 }
             }
             self.adopt_leases(epoch, &own, theirs).await?;
+            self.restore_later_leases(epoch, changed).await?;
         }
         self.follow_compactions().await
+    }
+
+    /// The seconds of those leases that the source has.
+    async fn read_leases(&self, ids: &[LeaseId]) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
+        let mut leases = BTreeMap::new();
+        for ids in ids.chunks(LEASE_REQUESTS_MAX) {
+            let requests: Vec<_> = ids.iter().map(|id| self.source().lease(*id)).collect();
+            let found = try_join_all(requests).await?;
+            leases.extend(ids.iter().zip(found).filter_map(|(id, lease)| Some((*id, lease?.0))));
+        }
+        Ok(leases)
+    }
+
+    /// Looks at the leases that a round has just changed. Its entry has no condition, so it may
+    /// have overwritten that of a member which has passed on a later grant of the same id.
+    async fn restore_later_leases(&self, epoch: u32, mut ids: Vec<LeaseId>) -> Result<(), MoveError> {
+        let present = self.source().leases().await?;
+        ids.retain(|id| present.contains(id));
+        if ids.len() > REREAD_LEASES_MAX {
+            // So many are new only after a copy or a pause, and ended ones are the greater loss.
+            let own = self.own_leases()?;
+            ids.retain(|id| !own.contains_key(id));
+        }
+        let mut later = self.read_leases(&ids).await?;
+        let own = self.own_leases()?;
+        // This answer may be old too, so it must not end or shorten anything.
+        later.retain(|id, ttl| own.get(id) < Some(ttl));
+        self.set_leases(epoch, &BTreeMap::new(), &later).await
     }
 
     pub fn lease_baseline(&self) -> Result<LeaseBaseline, MoveError> {
@@ -290,7 +336,11 @@ impl<H: Host> Leader<'_, H> {
             self.follow_users(true).await?;
             // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
-            self.follow_leases_and_compactions().await?;
+            // No member has repeated the grants of that time, and a forced switch may follow.
+            let is_first = self.progress()?.state.equal.is_none();
+            let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
+            let times = if is_first || is_cheap { Times::All } else { Times::Unknown };
+            self.follow_leases_and_compactions_with(times).await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.
             return Err(MoveError::Unavailable(format!(

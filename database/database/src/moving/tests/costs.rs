@@ -1,13 +1,15 @@
 //! A source with the costs and limits of a real one: slow links, slow snapshots and small requests.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_storage::mvcc::{Events, Store};
+use synod_storage::mvcc::{Events, Store, is_read_only};
 
 use super::super::feedback::{Feedback, history};
 use super::super::host::Asked;
 use super::*;
+use crate::codec::Codec as _;
 
 const REQUEST_BYTES_MAX: usize = 1_000;
 
@@ -26,10 +28,15 @@ pub(super) enum Link {
 pub(super) struct Costly {
     store: Rc<RefCell<Store<MemoryKv>>>,
     link: Link,
-    watches: Cell<u32>,
+    pub watches: Cell<u32>,
     /// Whether the snapshot, which is that of an empty store, has arrived.
     pub is_downloaded: Cell<bool>,
     pub users_version: Cell<AuthVersion>,
+    /// A request for a fence waits for this.
+    pub is_fenced: Cell<bool>,
+    pub witness: Cell<Option<Revision>>,
+    /// What a client does right after each of the next lists of leases.
+    pub after_lists: RefCell<VecDeque<Option<Operation>>>,
 }
 
 impl Costly {
@@ -41,6 +48,9 @@ impl Costly {
             watches: Cell::default(),
             is_downloaded: Cell::default(),
             users_version: Cell::default(),
+            is_fenced: Cell::default(),
+            witness: Cell::default(),
+            after_lists: RefCell::default(),
         }
     }
 
@@ -70,25 +80,36 @@ impl Source for Costly {
         Ok(self.store.borrow().compacted() > revision)
     }
     async fn execute(&self, operation: &Operation) -> Answer<Executed> {
-        if operation.encode().len() > REQUEST_BYTES_MAX {
+        if self.is_fenced.get() {
+            return Err(MoveError::Fenced);
+        }
+        // As in etcd, only what goes through the log has the limit.
+        let is_read = matches!(operation, Operation::Txn(txn) if is_read_only(txn));
+        if !is_read && operation.encode().len() > REQUEST_BYTES_MAX {
             return Err(MoveError::Rejected(3, "request is too large".to_owned()));
         }
         self.apply(operation)
     }
     async fn leases(&self) -> Answer<BTreeSet<LeaseId>> {
-        Ok(self.store.borrow().view().leases()?.into_iter().map(|(id, _)| id).collect())
+        let leases = self.store.borrow().view().leases()?;
+        if let Some(operation) = self.after_lists.borrow_mut().pop_front().flatten() {
+            self.apply(&operation)?;
+        }
+        Ok(leases.into_iter().map(|(id, _)| id).collect())
     }
     async fn lease(&self, id: LeaseId) -> Answer<Option<(i64, Vec<Bytes>)>> {
-        Ok(Some((LEASE.1, self.store.borrow().view().lease_keys(id)?)))
+        let view = self.store.borrow().view();
+        Ok(view.lease_ttl_seconds(id)?.zip(Some(view.lease_keys(id)?)))
     }
     async fn renew(&self, ids: &[LeaseId]) -> Answer<Vec<Option<i64>>> {
-        Ok(vec![Some(LEASE.1); ids.len()])
+        let view = self.store.borrow().view();
+        ids.iter().map(|id| Ok(view.lease_ttl_seconds(*id)?)).collect()
     }
     async fn alarms(&self) -> Answer<Vec<u64>> {
         Ok(Vec::new())
     }
     async fn set_fence(&self, _: u64, _: bool) -> Answer<()> {
-        pending().await
+        poll_fn(|_| if self.is_fenced.get() { Poll::Ready(Ok(())) } else { Poll::Pending }).await
     }
     async fn hash(&self) -> Answer<SourceHash> {
         let store = self.store.borrow();
@@ -106,7 +127,13 @@ impl Source for Costly {
         self.watches.set(self.watches.get() + 1);
         Ok(Watch { store: Rc::clone(&self.store), link: self.link, next: from, received: 0 })
     }
-    async fn exchange(&self, _: Exchange) -> Answer<Primary> {
+    async fn exchange(&self, request: Exchange) -> Answer<Primary> {
+        if let Some(Step::Witness { revision, least, .. }) =
+            request.steps.first().cloned().and_then(Step::from_bytes)
+            && self.witness.get() >= least
+        {
+            self.witness.set(Some(revision));
+        }
         let view = self.store.borrow().view();
         Ok(Primary {
             revision: view.revision(),
@@ -114,7 +141,7 @@ impl Source for Costly {
             hash: 0,
             leases: view.leases()?.into_iter().collect(),
             fence: None,
-            asked: Asked::default(),
+            asked: Asked { witness: self.witness.get(), history: None },
         })
     }
     async fn other_clients(&self) -> Answer<Vec<String>> {
