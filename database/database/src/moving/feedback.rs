@@ -388,7 +388,7 @@ fn may_be_too_large(revision: &[KeyChange]) -> bool {
     is_large_deletion(revision) || bytes_of(revision) > LARGE_BYTES_MIN
 }
 
-fn is_large_deletion(revision: &[KeyChange]) -> bool {
+pub(super) fn is_large_deletion(revision: &[KeyChange]) -> bool {
     is_large(revision) && revision.iter().all(|change| change.deleted)
 }
 

@@ -8,14 +8,18 @@
 //!
 //! Leases, compactions and users do not come with the feed, which may notice another history later
 //! than they arrive. So they are read first, and taken only after a new watch has been compared.
+//! A deletion has no limit of size, so of a large one a sample is compared instead.
 
 use std::collections::BTreeMap;
 
 use futures_util::FutureExt as _;
 use synod_storage::kv::Reader;
-use synod_storage::mvcc::{KeyChange, KeyRange, KeyValue, RangeRequest, Revision, StoreError, View};
+use synod_storage::mvcc::{
+    KeyChange, KeyRange, KeyValue, Operation, Outcome, RangeRequest, RequestOp, ResponseOp, Revision,
+    StoreError, TxnRequest, View,
+};
 
-use super::feedback::history;
+use super::feedback::{history, is_large_deletion};
 use super::host::{Changes, Host, MoveError, MoveFlaw, Source as _, changes_of, check_replies, race};
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
@@ -26,6 +30,8 @@ const BUMP_MIN: Revision = 100_000_000;
 const WATCH_SILENCE_UNITS: u32 = 3;
 /// It gets one more unit for so many changes of the revision, which the source must gather first.
 const CHANGES_PER_UNIT: usize = 10_000;
+/// So many keys stand for a large deletion. They include its first and its last one.
+const SAMPLE_KEYS: usize = 16;
 
 /// How a new watch has ended that has shown no other history.
 #[derive(PartialEq)]
@@ -41,6 +47,12 @@ enum Overlap {
     Same,
     Other,
     Unknown,
+}
+
+/// A read of one key, and what it finds in the copy.
+struct SampleRead {
+    request: RangeRequest,
+    mod_revision: Option<Revision>,
 }
 
 impl<H: Host> Leader<'_, H> {
@@ -127,6 +139,9 @@ impl<H: Host> Leader<'_, H> {
             self.check_witness().await?;
             return self.check_not_parted().map(|()| Inquiry::Answered);
         }
+        if self.has_same_large_deletion(revision).await? {
+            return self.check_witness().await.map(|()| Inquiry::Answered);
+        }
         // etcd may omit the deletions at its compacted revision, and then has nothing to send.
         let may_be_silent = found <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
@@ -147,6 +162,26 @@ impl<H: Host> Leader<'_, H> {
             None => return Ok(Inquiry::Unanswered),
         };
         self.check_overlap(revision, &changes).map(|()| Inquiry::Answered)
+    }
+
+    /// Whether a revision is a large deletion, and the source has deleted the same versions of some
+    /// of its keys in it. A watch would fetch all of them in each round, until the next revision.
+    async fn has_same_large_deletion(&self, revision: Revision) -> Result<bool, MoveError> {
+        let sample = sample_of_deletion(&*self.host.view()?, revision)?;
+        if sample.is_empty() {
+            return Ok(false);
+        }
+        let success = sample.iter().map(|read| RequestOp::Range(read.request.clone())).collect();
+        let reads = Operation::Txn(TxnRequest { success, ..TxnRequest::default() });
+        // The watch decides if the source has compacted the versions, or has a fence.
+        let Ok(Outcome::Txn(answer)) = self.source().execute(&reads).await.map(|it| it.outcome) else {
+            return Ok(false);
+        };
+        let found = answer.responses.iter().filter_map(|response| match response {
+            ResponseOp::Range { response, .. } => Some(response.kvs.first().map(|kv| kv.mod_revision)),
+            _ => None,
+        });
+        Ok(found.eq(sample.iter().map(|read| read.mod_revision)))
     }
 
     /// The further units of time that a source may need for the changes of a large revision.
@@ -194,6 +229,30 @@ impl<H: Host> Leader<'_, H> {
         steps.extend(note);
         check_replies(&steps, self.host.propose(changes).await)
     }
+}
+
+/// Reads some keys of a large deletion before and after it. There are no reads for another
+/// revision, or if the one before is compacted.
+fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<Vec<SampleRead>, MoveError> {
+    if revision <= view.compacted() {
+        return Ok(Vec::new());
+    }
+    let mut changes = history(view, revision, 1)?;
+    changes.retain(|change| change.kv.mod_revision == revision);
+    if !is_large_deletion(&changes) {
+        return Ok(Vec::new());
+    }
+    let mut sample = Vec::new();
+    for number in 0..SAMPLE_KEYS {
+        let key = &changes[number * (changes.len() - 1) / (SAMPLE_KEYS - 1)].kv.key;
+        for revision in [revision - 1, revision] {
+            let range = KeyRange::key(key.clone());
+            let request = RangeRequest { range, revision, keys_only: true, ..RangeRequest::default() };
+            let mod_revision = view.range(&request)?.kvs.first().map(|kv| kv.mod_revision);
+            sample.push(SampleRead { request, mod_revision });
+        }
+    }
+    Ok(sample)
 }
 
 /// Compares a revision of a view with the source's changes in it.

@@ -4,6 +4,11 @@ use super::costs::{Costly, Link, put};
 use super::*;
 
 const GRANT: Operation = Operation::LeaseGrant { id: LEASE.0, ttl_seconds: LEASE.1 };
+const MANY_KEYS: Revision = 200;
+
+fn delete(prefix: &'static str) -> Operation {
+    Operation::Delete(DeleteRequest { range: KeyRange::prefix(prefix), prev_kv: false })
+}
 
 impl Member<Costly> {
     /// A copy that has the lease, beside an empty source.
@@ -23,6 +28,18 @@ impl Member<Costly> {
             self.step(Step::Mirror { revision, operation: put("own".to_owned(), lease) });
             self.source.apply(&put("other".to_owned(), 0)).unwrap();
         }
+    }
+
+    /// Puts many keys in both clusters. The copy deletes them all, and the source does `theirs`.
+    fn delete_many_keys(&self, theirs: &Operation) {
+        for revision in 2..=MANY_KEYS + 1 {
+            let operation = put(format!("k{revision:03}"), 0);
+            self.source.apply(&operation).unwrap();
+            self.step(Step::Mirror { revision, operation });
+        }
+        self.step(Step::Mirror { revision: MANY_KEYS + 2, operation: delete("k") });
+        while self.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
+        self.source.apply(theirs).unwrap();
     }
 
     fn has_lease(&self) -> bool {
@@ -134,6 +151,29 @@ fn a_lease_whose_id_is_used_again_after_the_question_stays() {
             member.step(Step::Mirror { revision, operation });
         }
         assert_eq!(member.run(round), Some(Ok(())));
+        assert!(member.has_lease());
+    }
+}
+
+// Guarantee (cluster): A copy does not fetch a large deletion again when leases change after it.
+#[test]
+fn a_sample_confirms_a_large_deletion() {
+    for is_standby in [false, true] {
+        let member = Member::with_lease(Link::Fast, is_standby);
+        member.delete_many_keys(&delete("k"));
+        assert_eq!(member.follow_leases_and_compactions(), Some(Ok(())));
+        assert!(!member.has_lease());
+        assert_eq!(member.source.watches.get(), 0);
+    }
+}
+
+#[test]
+fn a_sample_does_not_confirm_another_revision() {
+    for theirs in [put("other".to_owned(), 0), delete("k0")] {
+        let member = Member::with_lease(Link::Silent, false);
+        member.delete_many_keys(&theirs);
+        let result = member.follow_leases_and_compactions();
+        assert!(matches!(result, Some(Err(MoveError::Unavailable(_)))), "{result:?}");
         assert!(member.has_lease());
     }
 }
