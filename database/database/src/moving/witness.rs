@@ -4,7 +4,8 @@
 //! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
 //! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
 //! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
-//! has an old one. From such a primary the standby takes nothing.
+//! has an old one. From such a primary the standby takes nothing. A witness is only left in the
+//! history of the copy, so it also counts if the standby has failed to note it.
 //!
 //! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
 //! cluster that leads in its source's place holds the way back with a witness of its own move.
@@ -144,10 +145,20 @@ impl<H: Host> Leader<'_, H> {
         if own.state.parting().is_some() {
             return Ok(());
         }
-        let least = own.state.proofs.witnessed;
+        let noted = own.state.proofs.witnessed;
+        let mut least = noted;
+        if least.is_none() {
+            let Some(primary) = self.ask_same_primary(Step::AskWitness).await? else { return Ok(()) };
+            least = primary.asked.witness;
+        }
+        if least.is_none() {
+            // Any primary would take this offer, and pass for the right one from then on.
+            self.catch_up().await?;
+            self.confirm_same_history().await?;
+        }
         let offer = Step::Witness { revision: own.revision, least, holds_history: true };
         let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
-        if found > least {
+        if found > noted {
             self.note_witness(found).await;
         }
         Ok(())
@@ -166,7 +177,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Records a witness that the primary has confirmed. The log refuses that while a member runs
-    /// 0.1.4, and the next renewal tries again.
+    /// 0.1.4 or has not told its version yet, and the next renewal tries again.
     pub async fn note_witness(&self, revision: Option<Revision>) {
         let _ = propose(self.host, self.stage, &[Step::Witnessed(revision)]).await;
     }
@@ -195,13 +206,18 @@ impl<H: Host> Leader<'_, H> {
         if !self.has(MoveFlaw::IgnoresWitness) {
             self.source_revision().await?;
         }
-        if self.ask_same_primary(Step::AskWitness).await?.is_some() && state.proofs.witnessed.is_some() {
-            return Ok(());
+        let found = self.ask_same_primary(Step::AskWitness).await?.and_then(|primary| primary.asked.witness);
+        if found.is_none() && !self.has(MoveFlaw::IgnoresWitness) {
+            return Err(MoveError::Parted(format!(
+                "the standby needs a new copy, but the primary cannot show that it has the same history. It has \
+                 lost data, or a member of either cluster has run 0.1.4. {}",
+                self.advice_for_last_copy()
+            )));
         }
-        Err(MoveError::Parted(format!(
-            "the standby needs a new copy, but the primary cannot show that it has the same history, because a \
-             member of either cluster has run 0.1.4. {}",
-            self.advice_for_last_copy()
-        )))
+        if self.progress()?.state.proofs.witnessed.is_none() {
+            // The note was refused or lost. Without it, the copy would not be saved.
+            propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
+        }
+        Ok(())
     }
 }

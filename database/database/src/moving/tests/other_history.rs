@@ -177,3 +177,32 @@ fn a_sample_does_not_confirm_another_revision() {
         assert!(member.has_lease());
     }
 }
+
+// Guarantee (cluster): A standby that has failed to note its witness still knows its primary by it.
+#[test]
+fn a_witness_counts_without_its_note() {
+    let member = Member::with_lease(Link::Fast, true);
+    member.step(Step::Complete(0, Duration::ZERO));
+    let check = || member.run(pin!(member.leader().check_copy_is_spare()));
+    assert!(matches!(check(), Some(Err(MoveError::Parted(_)))));
+
+    member.source.witness.set(Some(1));
+    assert_eq!(check(), Some(Ok(())));
+    assert_eq!(member.progress().state.proofs.witnessed, Some(1));
+}
+
+// Guarantee (cluster): A standby without a witness leaves none in another history.
+#[test]
+fn a_late_first_witness_is_left_only_in_the_same_history() {
+    with_every_watch(|member| {
+        member.part(0);
+        let result = member.run(pin!(member.leader().renew_witness()));
+        assert_eq!(member.source.witness.get(), None);
+        result
+    });
+
+    let member = Member::with_lease(Link::Fast, true);
+    member.delete_many_keys(&delete("k"));
+    assert_eq!(member.run(pin!(member.leader().renew_witness())), Some(Ok(())));
+    assert_eq!(member.progress().state.proofs.witnessed, Some(member.progress().revision));
+}
