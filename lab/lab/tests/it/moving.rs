@@ -74,3 +74,12 @@ fn a_stray_version_ends_the_way_back_until_a_compaction_removes_it() {
         assert_eq!(judge.has_lost_way_back(&etcd), is_lost, "after a compaction at {revision}");
     }
 }
+
+/// With pages of any size, this run sends 665 versions at once into a queue of 35 kB.
+#[test]
+fn the_pages_of_a_snapshot_fit_into_a_small_queue() {
+    let entry = entry("move").expect("the catalogue has it");
+    let settings = entry.settings().with(&[("standby", "true")]);
+    let run = entry.run(entry.plan(7_197_712_834, &settings), &settings).expect("it can be run");
+    assert_eq!(run.found, None);
+}

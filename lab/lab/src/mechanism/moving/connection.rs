@@ -270,10 +270,13 @@ pub struct Pages {
 
 impl Pages {
     pub fn new(shared: &Rc<Shared>, changes: &[KeyChange], compacted: Revision) -> Pages {
+        let mut length = 1;
         let stay_together = |one: &KeyChange, next: &KeyChange| {
             let revision = one.kv.mod_revision;
-            revision > compacted && revision == next.kv.mod_revision
-                || !shared.one_in(changes.len() as u64 / 4 + 1)
+            let goes_on = revision > compacted && revision == next.kv.mod_revision
+                || !shared.one_in(changes.len() as u64 / 4 + 1) && length < shared.page_changes_max;
+            length = if goes_on { length + 1 } else { 1 };
+            goes_on
         };
         Pages { shared: shared.clone(), pages: changes.chunk_by(stay_together).map(Vec::from).collect() }
     }

@@ -72,6 +72,8 @@ pub struct Shared {
     pub latency: Duration,
     /// The longest time that the leader needs for a page of a snapshot.
     pub page_time: Duration,
+    /// The changes after which a page ends with its revision.
+    pub page_changes_max: usize,
     /// Whether a primary has no room for compacted history.
     pub is_short_of_room: bool,
     pub schedule: Schedule,

@@ -38,6 +38,8 @@ const EXPIRY_EVERY: Duration = ms(500);
 const COMPARED_EVERY: u64 = 64;
 /// What the quota counts for a lease.
 const LEASE_BYTES: u64 = 24;
+/// No change in a page of a snapshot has more bytes.
+const CHANGE_BYTES_MAX: usize = 80;
 
 /// A cluster of Synod that takes over from a cluster of etcd.
 pub struct MoveSubject {
@@ -94,6 +96,8 @@ impl MoveSubject {
             },
             latency: ms(*draw.pick(&[1, 5, 20])),
             page_time: ms(*draw.pick(&[1, 1, 400])),
+            // The server's queues hold the largest entry. One that did not fit would stop the log.
+            page_changes_max: plan.network.queue_bytes_max.map_or(usize::MAX, |it| it / 2 / CHANGE_BYTES_MAX),
             is_short_of_room: draw.below(3) > 0,
             schedule: Default::default(),
             draw: draw.into(),
