@@ -182,7 +182,9 @@ async fn pass_on(
     let state = MoveState::of(&view)?;
     let is_kept = match (operation, &executed.outcome) {
         // A shorter lease is an earlier one with the same id.
-        (_, &Outcome::LeaseGrant { id, ttl_seconds }) => view.lease_ttl_seconds(id)? >= Some(ttl_seconds),
+        (_, &Outcome::LeaseGrant { id, ttl_seconds }) => {
+            view.lease_ttl_seconds(id)?.is_some_and(|kept| kept >= ttl_seconds)
+        }
         (Operation::LeaseRevoke { id }, _) => view.lease_ttl_seconds(*id)?.is_none(),
         (Operation::Compact { revision }, _) => view.compacted() >= *revision,
         (_, outcome) => has_made_revision(outcome),

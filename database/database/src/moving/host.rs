@@ -249,6 +249,10 @@ pub trait Source {
     async fn leases(&self) -> Result<BTreeSet<LeaseId>, MoveError>;
     /// The seconds that a lease was granted, and its keys; `None` if it has ended.
     async fn lease(&self, id: LeaseId) -> Result<Option<(i64, Vec<Bytes>)>, MoveError>;
+    /// As [`Source::lease`] without the keys, which may be many.
+    async fn lease_seconds(&self, id: LeaseId) -> Result<Option<i64>, MoveError> {
+        Ok(self.lease(id).await?.map(|(seconds, _)| seconds))
+    }
     /// Renews leases, and returns the seconds of each; `None` for one that has ended.
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError>;
     /// The member ids of all alarms.

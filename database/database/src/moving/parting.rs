@@ -13,10 +13,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::FutureExt as _;
-use synod_storage::kv::Reader;
+use synod_storage::kv::{Reader, successor};
 use synod_storage::mvcc::{
-    KeyChange, KeyRange, KeyValue, Operation, Outcome, RangeRequest, RequestOp, ResponseOp, Revision,
-    StoreError, TxnRequest, View,
+    KeyChange, KeyRange, KeyValue, Operation, Outcome, RangeRequest, RangeResponse, RequestOp, ResponseOp,
+    Revision, StoreError, TxnRequest, View,
 };
 
 use super::feedback::{history, is_large_deletion};
@@ -49,10 +49,23 @@ enum Overlap {
     Unknown,
 }
 
-/// A read of one key, and what it finds in the copy.
+/// A read of one key or a count of many, and what it finds in the copy.
 struct SampleRead {
     request: RangeRequest,
+    found: Found,
+}
+
+/// What is compared of the answer to a read.
+#[derive(Clone, Copy, PartialEq)]
+struct Found {
+    count: i64,
     mod_revision: Option<Revision>,
+}
+
+impl Found {
+    fn of(response: &RangeResponse) -> Found {
+        Found { count: response.count, mod_revision: response.kvs.first().map(|kv| kv.mod_revision) }
+    }
 }
 
 impl<H: Host> Leader<'_, H> {
@@ -164,8 +177,9 @@ impl<H: Host> Leader<'_, H> {
         self.check_overlap(revision, &changes).map(|()| Inquiry::Answered)
     }
 
-    /// Whether a revision is a large deletion, and the source has deleted the same versions of some
-    /// of its keys in it. A watch would fetch all of them in each round, until the next revision.
+    /// Whether a revision is a large deletion, and the source has deleted as many keys in it, of
+    /// which some have the same versions. A watch would fetch all in each round, until the next
+    /// revision.
     async fn has_same_large_deletion(&self, revision: Revision) -> Result<bool, MoveError> {
         let sample = sample_of_deletion(&*self.host.view()?, revision)?;
         if sample.is_empty() {
@@ -178,10 +192,10 @@ impl<H: Host> Leader<'_, H> {
             return Ok(false);
         };
         let found = answer.responses.iter().filter_map(|response| match response {
-            ResponseOp::Range { response, .. } => Some(response.kvs.first().map(|kv| kv.mod_revision)),
+            ResponseOp::Range { response, .. } => Some(Found::of(response)),
             _ => None,
         });
-        Ok(found.eq(sample.iter().map(|read| read.mod_revision)))
+        Ok(found.eq(sample.iter().map(|read| read.found)))
     }
 
     /// The further units of time that a source may need for the changes of a large revision.
@@ -231,8 +245,8 @@ impl<H: Host> Leader<'_, H> {
     }
 }
 
-/// Reads some keys of a large deletion before and after it. There are no reads for another
-/// revision, or if the one before is compacted.
+/// Counts the keys of a large deletion and reads some, before and after it. There are no reads for
+/// another revision, or if the one before is compacted.
 fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<Vec<SampleRead>, MoveError> {
     if revision <= view.compacted() {
         return Ok(Vec::new());
@@ -242,14 +256,21 @@ fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<V
     if !is_large_deletion(&changes) {
         return Ok(Vec::new());
     }
-    let mut sample = Vec::new();
+    let mut keys = Vec::from_iter(changes.into_iter().map(|change| change.kv.key));
+    keys.sort();
+    let last = keys.len() - 1;
+    let all = KeyRange { key: keys[0].clone(), end: successor(&keys[last]) };
+    let mut requests = vec![RangeRequest { range: all, count_only: true, ..RangeRequest::default() }];
     for number in 0..SAMPLE_KEYS {
-        let key = &changes[number * (changes.len() - 1) / (SAMPLE_KEYS - 1)].kv.key;
+        let range = KeyRange::key(keys[number * last / (SAMPLE_KEYS - 1)].clone());
+        requests.push(RangeRequest { range, keys_only: true, ..RangeRequest::default() });
+    }
+    let mut sample = Vec::new();
+    for request in requests {
         for revision in [revision - 1, revision] {
-            let range = KeyRange::key(key.clone());
-            let request = RangeRequest { range, revision, keys_only: true, ..RangeRequest::default() };
-            let mod_revision = view.range(&request)?.kvs.first().map(|kv| kv.mod_revision);
-            sample.push(SampleRead { request, mod_revision });
+            let request = RangeRequest { revision, ..request.clone() };
+            let found = Found::of(&view.range(&request)?);
+            sample.push(SampleRead { request, found });
         }
     }
     Ok(sample)

@@ -25,7 +25,7 @@ pub(super) const REREAD_LEASES_MAX: usize = 1_000;
 /// The leases whose times the source is asked for.
 #[derive(Clone, Copy, PartialEq)]
 enum Times {
-    Unknown,
+    OnlyUnknown,
     /// The list of ids does not show that a lease has ended, and another one has got its id.
     All,
 }
@@ -99,7 +99,7 @@ impl<H: Host> Leader<'_, H> {
     }
 
     pub async fn follow_leases_and_compactions(&self) -> Result<(), MoveError> {
-        self.follow_leases_and_compactions_with(Times::Unknown).await
+        self.follow_leases_and_compactions_with(Times::OnlyUnknown).await
     }
 
     async fn follow_leases_and_compactions_with(&self, times: Times) -> Result<(), MoveError> {
@@ -114,7 +114,7 @@ impl<H: Host> Leader<'_, H> {
         let mut wanted = Vec::new();
         for id in self.source().leases().await? {
             match own.leases.get(&id) {
-                Some(&ttl) if ttl != UNKNOWN_TTL && times == Times::Unknown => {
+                Some(&ttl) if ttl != UNKNOWN_TTL && times == Times::OnlyUnknown => {
                     theirs.insert(id, ttl);
                 }
                 _ => wanted.push(id),
@@ -144,9 +144,9 @@ impl<H: Host> Leader<'_, H> {
     async fn read_leases(&self, ids: &[LeaseId]) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
         let mut leases = BTreeMap::new();
         for ids in ids.chunks(LEASE_REQUESTS_MAX) {
-            let requests: Vec<_> = ids.iter().map(|id| self.source().lease(*id)).collect();
+            let requests: Vec<_> = ids.iter().map(|id| self.source().lease_seconds(*id)).collect();
             let found = try_join_all(requests).await?;
-            leases.extend(ids.iter().zip(found).filter_map(|(id, lease)| Some((*id, lease?.0))));
+            leases.extend(ids.iter().zip(found).filter_map(|(id, seconds)| Some((*id, seconds?))));
         }
         Ok(leases)
     }
@@ -164,7 +164,7 @@ impl<H: Host> Leader<'_, H> {
         let mut later = self.read_leases(&ids).await?;
         let own = self.own_leases()?;
         // This answer may be old too, so it must not end or shorten anything.
-        later.retain(|id, ttl| own.get(id) < Some(ttl));
+        later.retain(|id, ttl| own.get(id).is_none_or(|known| known < ttl));
         self.set_leases(epoch, &BTreeMap::new(), &later).await
     }
 
@@ -339,7 +339,7 @@ impl<H: Host> Leader<'_, H> {
             // No member has repeated the grants of that time, and a forced switch may follow.
             let is_first = self.progress()?.state.equal.is_none();
             let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
-            let times = if is_first || is_cheap { Times::All } else { Times::Unknown };
+            let times = if is_first || is_cheap { Times::All } else { Times::OnlyUnknown };
             self.follow_leases_and_compactions_with(times).await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.

@@ -4,8 +4,8 @@
 //! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
 //! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
 //! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
-//! has an old one. From such a primary the standby takes nothing. A witness is only left in the
-//! history of the copy, so it also counts if the standby has failed to note it.
+//! has an old one. From such a primary the standby takes nothing. Without its note, it cannot tell
+//! an old witness from its last one. Then only a witness of the copy's own revision counts.
 //!
 //! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
 //! cluster that leads in its source's place holds the way back with a witness of its own move.
@@ -147,11 +147,11 @@ impl<H: Host> Leader<'_, H> {
         }
         let noted = own.state.proofs.witnessed;
         let mut least = noted;
-        if least.is_none() {
+        if noted.is_none() {
             let Some(primary) = self.ask_same_primary(Step::AskWitness).await? else { return Ok(()) };
             least = primary.asked.witness;
         }
-        if least.is_none() {
+        if noted.is_none() && least < Some(own.revision) {
             // Any primary would take this offer, and pass for the right one from then on.
             self.catch_up().await?;
             self.confirm_same_history().await?;
@@ -207,14 +207,17 @@ impl<H: Host> Leader<'_, H> {
             self.source_revision().await?;
         }
         let found = self.ask_same_primary(Step::AskWitness).await?.and_then(|primary| primary.asked.witness);
-        if found.is_none() && !self.has(MoveFlaw::IgnoresWitness) {
+        let own = self.progress()?;
+        let least = own.state.proofs.witnessed.unwrap_or(own.revision);
+        let is_proved = found.is_some_and(|witness| witness >= least);
+        if !is_proved && !self.has(MoveFlaw::IgnoresWitness) {
             return Err(MoveError::Parted(format!(
                 "the standby needs a new copy, but the primary cannot show that it has the same history. It has \
-                 lost data, or a member of either cluster has run 0.1.4. {}",
+                 lost data, or a member of either cluster has run 0.1.4 or has not told its version. {}",
                 self.advice_for_last_copy()
             )));
         }
-        if self.progress()?.state.proofs.witnessed.is_none() {
+        if own.state.proofs.witnessed.is_none() {
             // The note was refused or lost. Without it, the copy would not be saved.
             propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
         }

@@ -127,7 +127,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Checks that a lenient operation has left out only values whose damage was known before it.
-    /// Nobody has been asked for the others, because a strict operation ends at the first.
+    /// Nobody has been asked for the others, because a strict operation ends at the first. Once the
+    /// record of damaged values is full, nobody could be, and the check passes.
     ///
     /// # Errors
     /// The damage. The next [`Store::review_damage`] reports all of these values as new.

@@ -1,5 +1,7 @@
 //! What a copy takes from its source beside the feed, which may notice another history only later.
 
+use synod_storage::mvcc::{RequestOp, TxnRequest};
+
 use super::costs::{Costly, Link, put};
 use super::*;
 
@@ -178,7 +180,56 @@ fn a_sample_does_not_confirm_another_revision() {
     }
 }
 
-// Guarantee (cluster): A standby that has failed to note its witness still knows its primary by it.
+#[test]
+fn a_sample_does_not_confirm_a_deletion_of_more_keys() {
+    let member = Member::with_lease(Link::Silent, false);
+    for revision in 2..=MANY_KEYS + 1 {
+        let operation = put(format!("k{revision:03}"), 0);
+        member.step(Step::Mirror { revision, operation: operation.clone() });
+        let mut keys = vec![operation];
+        if revision == 3 {
+            keys.push(put("k003 and another".to_owned(), 0));
+        }
+        let as_request = |operation| match operation {
+            Operation::Put(put) => RequestOp::Put(put),
+            _ => unreachable!("these are puts"),
+        };
+        let success = keys.into_iter().map(as_request).collect();
+        member.source.apply(&Operation::Txn(TxnRequest { success, ..TxnRequest::default() })).unwrap();
+    }
+    member.step(Step::Mirror { revision: MANY_KEYS + 2, operation: delete("k") });
+    while member.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
+    member.source.apply(&delete("k")).unwrap();
+    let result = member.follow_leases_and_compactions();
+    assert!(matches!(result, Some(Err(MoveError::Unavailable(_)))), "{result:?}");
+    assert!(member.has_lease());
+}
+
+// Guarantee (cluster): A standby that has failed to note its witness keeps its copy if the primary
+// has an older witness, as an old copy of its disks would.
+#[test]
+fn an_old_witness_does_not_count_without_its_note() {
+    let member = Member::with_lease(Link::Fast, true);
+    member.step(Step::Complete(0, Duration::ZERO));
+    member.delete_many_keys(&delete("k"));
+    member.source.witness.set(Some(1));
+    let result = member.run(pin!(member.leader().check_copy_is_spare()));
+    assert!(matches!(result, Some(Err(MoveError::Parted(_)))), "{result:?}");
+}
+
+#[test]
+fn an_old_witness_is_renewed_without_its_note_only_in_the_same_history() {
+    with_every_watch(|member| {
+        member.part(0);
+        member.source.witness.set(Some(1));
+        let result = member.run(pin!(member.leader().renew_witness()));
+        assert_eq!(member.source.witness.get(), Some(1));
+        result
+    });
+}
+
+// Guarantee (cluster): A standby that has failed to note its witness still knows its primary by
+// one of its own revision.
 #[test]
 fn a_witness_counts_without_its_note() {
     let member = Member::with_lease(Link::Fast, true);

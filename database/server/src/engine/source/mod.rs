@@ -349,6 +349,10 @@ impl Source for Etcd {
         Ok(self.time_to_live(id, true).await?.map(|lease| (lease.granted_seconds, lease.keys)))
     }
 
+    async fn lease_seconds(&self, id: LeaseId) -> Result<Option<i64>, MoveError> {
+        Ok(self.time_to_live(id, false).await?.map(|lease| lease.granted_seconds))
+    }
+
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
         let requests: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
         let (connections, connection) = (&self.connections, &self.connections.shared().await?);
