@@ -82,6 +82,7 @@ impl<K: Kv> Store<K> {
         if self.blocks != Blocks::Sound {
             return Ok(RepairStep::Idle);
         }
+        self.repair.hold(held);
         if self.repair.retried_at != self.state.compacted {
             self.retry_repairs(true);
         }
@@ -683,14 +684,13 @@ impl<K: Kv> Store<K> {
         let changes = gap.span.intersection(&kept);
         // A peer has the pointers of all changes after its oldest revision.
         let oldest_needed = from.max(revision_of(&changes.start) - 1);
-        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes && fill.held == held);
+        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
         let mut fill = fill.unwrap_or_else(|| Fill {
             gap: gap.clone(),
             from,
             next: changes.start.clone(),
             changes,
             keys: held.to_vec(),
-            held: held.to_vec(),
         });
         fill.gap = gap.clone();
         fill.from = from;

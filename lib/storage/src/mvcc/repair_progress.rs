@@ -10,6 +10,8 @@ use crate::kv::{Space, Span};
 /// The progress of the repair. A restart loses it, and the repair begins again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repair {
+    /// The keys that the store had at the last step.
+    pub held: Vec<Span>,
     pub asked: Option<Question>,
     /// The last damaged value that was tried.
     pub last_value: Option<(Space, Bytes)>,
@@ -55,8 +57,6 @@ pub(super) struct Fill {
     pub changes: Span,
     pub next: Bytes,
     pub keys: Vec<Span>,
-    /// The store's keys when it began, of which `keys` are left.
-    pub held: Vec<Span>,
 }
 
 /// A walk over `Log` for these gaps of `Past` and `Milestone`.
@@ -77,6 +77,18 @@ pub(super) struct Walk {
 }
 
 impl Repair {
+    /// Tries the gaps again if the store has other keys now. An operation must not pass a postponed
+    /// gap of keys that were dropped: that would break a history which other stores have whole.
+    pub fn hold(&mut self, held: &[Span]) {
+        if self.held == held {
+            return;
+        }
+        self.held = held.to_vec();
+        self.asked = None;
+        self.fill = None;
+        self.postponed.clear();
+    }
+
     pub fn recheck_values(&mut self) {
         self.last_value = None;
     }

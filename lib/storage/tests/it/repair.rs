@@ -459,6 +459,19 @@ fn a_value_that_is_found_during_a_question_is_asked_for_in_the_same_round() {
     assert_eq!(store.view().range(&reading(KeyRange::key("a"))).unwrap().kvs[0].value, "first");
 }
 
+// Guarantee (damage): A member that has dropped a shard gives up none of its keys, and ends no
+// watch of them.
+#[test]
+fn a_postponed_gap_ends_with_the_keys_that_it_is_about() {
+    let mut store = with_three_keys();
+    store.engine_mut().damage_block(Space::Current, Span::ALL);
+    store.engine().scrub();
+    while repair_step(&mut store, None) {}
+    assert!(store.damage().newest > 0);
+    while store.repair_step(&[]).unwrap() != RepairStep::Idle {}
+    assert_eq!(store.damage().newest, 0);
+}
+
 #[test]
 fn a_page_that_ends_before_lost_milestones_fails() {
     let mut store = open(MemoryKv::new());
