@@ -112,9 +112,7 @@ impl<K: Kv> Base<K> {
         *compacting = self.impairment.upkeep(store.compact_step(changes)) != Some(Sweep::Done);
         store.set_tolerance(Tolerance::Strict);
         // The watches of a large deletion wait for its history, and learn of a break there.
-        if let Some(span) = store.take_broken_history().pop() {
-            self.impairment.last_given_up = Some(span);
-        }
+        store.take_broken_history();
         let steps = if had_tombstones { EXPANSION_STEPS } else { 1 };
         self.persistence.add_sweep_step(changes.saturating_mul(steps));
         if self.persistence.is_due_after_sweep(config) {

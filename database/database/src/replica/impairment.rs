@@ -28,7 +28,7 @@ pub(super) struct Impairment {
     pub has_holes: bool,
     /// How often entries have replaced or deleted lost keys since the start.
     pub given_up: u64,
-    /// The gap in which the last of them, or the sweep for a large deletion, has done that.
+    /// The gap in which the last of them has done that.
     pub last_given_up: Option<Span>,
 }
 
