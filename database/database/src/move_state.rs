@@ -24,6 +24,9 @@ pub(crate) const RIVAL_TOPIC: &str = "rival";
 pub(crate) const UNKNOWN_TTL: i64 = 0;
 /// The seconds that such a lease gets where it needs some.
 pub(crate) const GUESSED_TTL: i64 = 60;
+/// After so many rounds without a renewal, a noted witness is no proof. A round takes two election
+/// timeouts, and a change of either cluster's leader may cost one or two.
+pub(crate) const MISSED_ROUNDS_MAX: u32 = 5;
 
 /// The phase of a move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -126,6 +129,30 @@ pub struct Proofs {
     pub witnessed: Option<Revision>,
     /// The revision of the whole copy that the leader has saved (`moving/saved_copy.rs`).
     pub(crate) saved: Option<Revision>,
+    /// The rounds since the witness was noted that have left the copy ahead of it, up to
+    /// [`MISSED_ROUNDS_MAX`]. A member counts none while it runs 0.1.4.
+    pub(crate) missed_rounds: u32,
+}
+
+impl Proofs {
+    /// Notes a witness that the primary has confirmed.
+    pub(crate) fn note(&mut self, witnessed: Option<Revision>) {
+        self.witnessed = witnessed;
+        self.missed_rounds = 0;
+    }
+
+    /// Counts a round of the leader that has ended with the copy at `revision`.
+    pub(crate) fn count_round(&mut self, revision: Revision) {
+        if self.witnessed.is_some_and(|witnessed| witnessed < revision) {
+            self.missed_rounds = MISSED_ROUNDS_MAX.min(self.missed_rounds + 1);
+        }
+    }
+
+    /// The noted witness, unless it has stopped keeping up with the copy. An old copy of the
+    /// primary's disks could then show it too.
+    pub(crate) fn recent_witness(&self) -> Option<Revision> {
+        self.witnessed.filter(|_| self.missed_rounds < MISSED_ROUNDS_MAX)
+    }
 }
 
 /// The state of a move.
@@ -310,7 +337,7 @@ record!(MoveState {
     fences,
     proofs as skipped,
 });
-record!(Proofs { witnessed, saved });
+record!(Proofs { witnessed, saved, missed_rounds as trailing });
 record!(Fence { epoch, is_raised });
 record!(MoveChange { epoch, standby, step });
 variants!(Step {

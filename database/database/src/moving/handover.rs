@@ -14,7 +14,7 @@ use super::feedback::Feedback;
 use super::host::{Host, MoveError, MoveFlaw, Source as _, propose, race, within};
 use super::leader::Leader;
 use super::standby::is_fence_by_hand;
-use super::upkeep::{REREAD_LEASES_MAX, fence};
+use super::upkeep::{REREAD_LEASES_MAX, Urgency, fence};
 use crate::move_state::{Order, Phase, Step};
 
 /// The units of time for which clients may have to wait.
@@ -193,9 +193,9 @@ impl<H: Host> Leader<'_, H> {
         self.lift_fences().await?;
         within(self.host, self.limit("catching up", APPROACH_UNITS), self.catch_up()).await?;
         if self.is_standby() {
-            return self.compare().await;
+            return self.compare(Urgency::Ordered).await;
         }
-        try_join(self.check_clients(order), self.compare()).await.map(drop)
+        try_join(self.check_clients(order), self.compare(Urgency::Ordered)).await.map(drop)
     }
 
     /// Fails unless the source is silent, and the copy is fit to lead without it.

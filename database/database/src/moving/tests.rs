@@ -23,6 +23,7 @@ use synod_storage::mvcc::{
     TxnRequest, View,
 };
 
+use super::upkeep::Urgency;
 use super::*;
 use crate::auth::AuthVersion;
 use crate::change::{Change, Envelope};
@@ -288,7 +289,7 @@ fn a_switch_whose_first_entry_comes_too_late_is_abandoned() {
 #[test]
 fn a_copy_that_is_found_equal_has_the_leases() {
     let member = Member::following();
-    assert_eq!(member.run(pin!(member.leader().compare())), Some(Ok(())));
+    assert_eq!(member.run(pin!(member.leader().compare(Urgency::Routine))), Some(Ok(())));
     assert_eq!(member.leader().own_leases(), Ok([LEASE].into()));
 }
 

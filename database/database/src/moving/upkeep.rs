@@ -19,7 +19,7 @@ pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
-/// Up to so many leases are all read again, in case that an id was used again.
+/// Where time matters, up to so many leases are all read again, in case that an id was used again.
 pub(super) const REREAD_LEASES_MAX: usize = 1_000;
 
 /// The leases whose times the source is asked for.
@@ -28,6 +28,13 @@ enum Times {
     OnlyUnknown,
     /// The list of ids does not show that a lease has ended, and another one has got its id.
     All,
+}
+
+/// Whether an operator waits for a comparison.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Urgency {
+    Routine,
+    Ordered,
 }
 
 /// What the copy has had before the source was asked for its leases.
@@ -278,7 +285,7 @@ impl<H: Host> Leader<'_, H> {
         if state.order.is_some() || state.equal.is_some_and(|(_, at)| !is_old(at)) {
             return Ok(());
         }
-        let (began, result) = (self.host.now(), self.compare().await);
+        let (began, result) = (self.host.now(), self.compare(Urgency::Routine).await);
         if let Err(MoveError::Diverged(_)) = result {
             // That stays so until an operator replaces the source.
             self.report("comparison", result.clone()).await;
@@ -331,7 +338,7 @@ impl<H: Host> Leader<'_, H> {
         self.commit(&[Step::Equal { revision, at: self.host.unix_seconds() }]).await.map(|()| hash)
     }
 
-    pub async fn compare(&self) -> Result<(), MoveError> {
+    pub async fn compare(&self, urgency: Urgency) -> Result<(), MoveError> {
         if self.progress()?.state.phase.source_leads() {
             self.follow_users(true).await?;
             // The copy then has all that was acknowledged while requests were passed on.
@@ -339,7 +346,8 @@ impl<H: Host> Leader<'_, H> {
             // No member has repeated the grants of that time, and a forced switch may follow.
             let is_first = self.progress()?.state.equal.is_none();
             let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
-            let times = if is_first || is_cheap { Times::All } else { Times::OnlyUnknown };
+            let may_take_long = is_first || urgency == Urgency::Routine;
+            let times = if may_take_long || is_cheap { Times::All } else { Times::OnlyUnknown };
             self.follow_leases_and_compactions_with(times).await?;
         } else if self.source().revision().await? < self.progress()?.compacted {
             // No hash can match, so the source is spared the work.

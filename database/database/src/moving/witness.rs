@@ -4,8 +4,8 @@
 //! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
 //! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
 //! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
-//! has an old one. From such a primary the standby takes nothing. Without its note, it cannot tell
-//! an old witness from its last one. Then only a witness of the copy's own revision counts.
+//! has an old one. From such a primary the standby takes nothing. Without a recent note, it cannot
+//! tell an old witness from its last one. Then only a witness of the copy's own revision counts.
 //!
 //! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
 //! cluster that leads in its source's place holds the way back with a witness of its own move.
@@ -145,7 +145,7 @@ impl<H: Host> Leader<'_, H> {
         if own.state.parting().is_some() {
             return Ok(());
         }
-        let noted = own.state.proofs.witnessed;
+        let noted = own.state.proofs.recent_witness();
         let mut least = noted;
         if noted.is_none() {
             let Some(primary) = self.ask_same_primary(Step::AskWitness).await? else { return Ok(()) };
@@ -158,7 +158,8 @@ impl<H: Host> Leader<'_, H> {
         }
         let offer = Step::Witness { revision: own.revision, least, holds_history: true };
         let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
-        if found > noted {
+        // An old witness that the primary has not renewed must not become a recent one.
+        if found > noted && found >= Some(own.revision) {
             self.note_witness(found).await;
         }
         Ok(())
@@ -208,7 +209,7 @@ impl<H: Host> Leader<'_, H> {
         }
         let found = self.ask_same_primary(Step::AskWitness).await?.and_then(|primary| primary.asked.witness);
         let own = self.progress()?;
-        let least = own.state.proofs.witnessed.unwrap_or(own.revision);
+        let least = own.state.proofs.recent_witness().unwrap_or(own.revision);
         let is_proved = found.is_some_and(|witness| witness >= least);
         if !is_proved && !self.has(MoveFlaw::IgnoresWitness) {
             return Err(MoveError::Parted(format!(
@@ -217,8 +218,8 @@ impl<H: Host> Leader<'_, H> {
                 self.advice_for_last_copy()
             )));
         }
-        if own.state.proofs.witnessed.is_none() {
-            // The note was refused or lost. Without it, the copy would not be saved.
+        if own.state.proofs.recent_witness().is_none() {
+            // The note was refused or lost. The rest of the new copy relies on it.
             propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
         }
         Ok(())

@@ -4,6 +4,7 @@ use synod_storage::mvcc::{RequestOp, TxnRequest};
 
 use super::costs::{Costly, Link, put};
 use super::*;
+use crate::move_state::MISSED_ROUNDS_MAX;
 
 const GRANT: Operation = Operation::LeaseGrant { id: LEASE.0, ttl_seconds: LEASE.1 };
 const MANY_KEYS: Revision = 200;
@@ -42,6 +43,12 @@ impl Member<Costly> {
         self.step(Step::Mirror { revision: MANY_KEYS + 2, operation: delete("k") });
         while self.replica.borrow_mut().idle(Mono::ZERO, &mut Output::default()) {}
         self.source.apply(theirs).unwrap();
+    }
+
+    fn end_rounds(&self, count: u32) {
+        for _ in 0..count {
+            self.step(Step::Complete(0, Duration::ZERO));
+        }
     }
 
     fn has_lease(&self) -> bool {
@@ -215,6 +222,39 @@ fn an_old_witness_does_not_count_without_its_note() {
     member.source.witness.set(Some(1));
     let result = member.run(pin!(member.leader().check_copy_is_spare()));
     assert!(matches!(result, Some(Err(MoveError::Parted(_)))), "{result:?}");
+}
+
+// Guarantee (cluster): A standby whose note has stopped advancing keeps its copy if the primary has
+// the witness of that note, as an old copy of its disks would.
+#[test]
+fn a_note_that_has_fallen_behind_is_no_proof() {
+    let member = Member::with_lease(Link::Fast, true);
+    member.step(Step::Witnessed(Some(1)));
+    member.source.witness.set(Some(1));
+    let check = || member.run(pin!(member.leader().check_copy_is_spare()));
+    member.end_rounds(MISSED_ROUNDS_MAX);
+    member.delete_many_keys(&delete("k"));
+    member.end_rounds(MISSED_ROUNDS_MAX - 1);
+    assert_eq!(check(), Some(Ok(())));
+
+    member.end_rounds(1);
+    assert!(matches!(check(), Some(Err(MoveError::Parted(_)))));
+
+    assert_eq!(member.run(pin!(member.leader().renew_witness())), Some(Ok(())));
+    assert_eq!(member.progress().state.proofs.recent_witness(), Some(member.progress().revision));
+}
+
+#[test]
+fn a_witness_whose_note_has_fallen_behind_is_renewed_only_in_the_same_history() {
+    with_every_watch(|member| {
+        member.step(Step::Witnessed(Some(1)));
+        member.source.witness.set(Some(1));
+        member.part(0);
+        member.end_rounds(MISSED_ROUNDS_MAX);
+        let result = member.run(pin!(member.leader().renew_witness()));
+        assert_eq!(member.source.witness.get(), Some(1));
+        result
+    });
 }
 
 #[test]

@@ -38,13 +38,16 @@ impl Member<Costly> {
 // granted while it passed all requests on.
 #[test]
 fn a_comparison_reads_the_times_of_known_leases_again() {
-    for (count, was_compared) in [(1, false), (1, true), (REREAD_LEASES_MAX + 1, false)] {
+    let many = REREAD_LEASES_MAX + 1;
+    let cases =
+        [(1, true, Urgency::Ordered), (many, false, Urgency::Ordered), (many, true, Urgency::Routine)];
+    for (count, was_compared, urgency) in cases {
         let member = Member::with_short_leases(count);
         if was_compared {
             member.step(Step::Equal { revision: 1, at: 0 });
         }
         member.replace_lease_at_source();
-        assert_eq!(member.run(pin!(member.leader().compare())), Some(Ok(())));
+        assert_eq!(member.run(pin!(member.leader().compare(urgency))), Some(Ok(())));
         assert_eq!(member.seconds_of_lease(), Some(LONG_SECONDS));
     }
 }

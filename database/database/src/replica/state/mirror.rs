@@ -198,7 +198,7 @@ impl<K: Kv> State<K> {
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
             Step::HoldWayBack(_) => {}
-            Step::Witnessed(revision) => moving.proofs.witnessed = revision,
+            Step::Witnessed(revision) => moving.proofs.note(revision),
             Step::Saved(revision) => moving.proofs.saved = Some(revision),
             Step::FallBehind(reason) => moving.enter(Phase::Copying, revision, &reason),
             Step::Leases(leases) => leases.into_iter().for_each(|(id, ttl)| self.set_lease(id, ttl, batch)),
@@ -225,7 +225,10 @@ impl<K: Kv> State<K> {
                 );
                 moving.enter(Phase::Stale, revision, &reason);
             }
-            Step::Complete(at, lag) => moving.complete = Some((at, lag)),
+            Step::Complete(at, lag) => {
+                moving.complete = Some((at, lag));
+                moving.proofs.count_round(revision);
+            }
             Step::Fence(is_raised) => {
                 moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
             }
