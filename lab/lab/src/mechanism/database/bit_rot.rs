@@ -16,8 +16,9 @@
 //! error. The check of quotas allows for lost blocks in every world: they take no room, and the
 //! compacted versions that only they point to stay until the repair.
 //!
-//! A change at the only holder of a shard gives up its lost keys. The oracle cannot know which keys
-//! these were, so the run ends there. The judge of the last copy tests that case in every world.
+//! A change at the only holder of a shard gives up its lost keys, or is refused if it depends on
+//! them. The oracle cannot know which keys these were, so the run ends there. The judge of the last
+//! copy tests that case in every world.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -195,14 +196,18 @@ impl BitRot {
     }
 
     /// Whether a damaged member has given up lost keys of a shard that no other member has, running
-    /// or down. Keys that it gives up otherwise are left to the checks.
+    /// or down, or has refused a change while it has such a shard. The rest is left to the checks.
     pub fn has_lost_last_copy(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
         self.damaged.iter().any(|node| {
             let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) else {
                 return false;
             };
-            let Some(given_up) = replica.damage().last_given_up else { return false };
-            let mut shards = replica.shard_map().iter().filter(|(span, _)| span.overlaps(&given_up));
+            let report = replica.damage();
+            let is_concerned = |span: &Span| {
+                let may_have_refused = report.refused > 0 && replica.held_keys().covers(span);
+                may_have_refused || report.last_given_up.as_ref().is_some_and(|it| it.overlaps(span))
+            };
+            let mut shards = replica.shard_map().iter().filter(|(span, _)| is_concerned(span));
             shards.any(|(span, shard)| {
                 let mut others = members.iter().filter(|other| *other != node);
                 others.all(|other| !shard.replicas.contains(other) && !holds(view, *other, &span))

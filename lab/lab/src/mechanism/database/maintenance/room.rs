@@ -84,6 +84,8 @@ pub struct Sample {
     has_gaps: bool,
     /// Whether it has gaps, and some of its damage is in the history.
     has_lost_history: bool,
+    /// Whether an entry waits for a repair, with all after it.
+    is_stalled: bool,
 }
 
 /// Whether the world of a plan has quotas. Users raise alarms by hand, which would stop most runs.
@@ -127,6 +129,7 @@ impl Sample {
         self.exact = (!is_busy && !is_copying).then(|| held.clone());
         self.has_gaps = replica.is_damaged() && replica.damage().damage.has_gaps;
         self.has_lost_history = self.has_gaps && replica.damage().damage.history > 0;
+        self.is_stalled = replica.is_damaged() && replica.damage().stalled_at.is_some();
     }
 }
 
@@ -239,7 +242,7 @@ impl Room {
         Err(Violation::new(NO_GROWTH, [node], sentence))
     }
 
-    /// Checks that a member which has room and a leader does not keep its alarm.
+    /// Checks that a member which has room and applies a leader's entries does not keep its alarm.
     pub fn check_return(
         &mut self,
         sample: &Sample,
@@ -250,7 +253,8 @@ impl Room {
         self.history.follow(oracle);
         let Sample { node, usage, swept, .. } = *sample;
         let bytes = self.history.size(usage.revision, swept, |_| true).etcd_bytes;
-        if !(has_leader && sample.exact.is_some() && sample.full.contains(&node) && self.is_roomy(bytes)) {
+        let can_apply = has_leader && !sample.is_stalled;
+        if !(can_apply && sample.exact.is_some() && sample.full.contains(&node) && self.is_roomy(bytes)) {
             self.roomy_since.remove(&node);
         } else if now >= *self.roomy_since.entry(node).or_insert(now) + LOWERED_WITHIN {
             let sentence = format!(
