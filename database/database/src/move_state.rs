@@ -129,29 +129,29 @@ pub struct Proofs {
     pub witnessed: Option<Revision>,
     /// The revision of the whole copy that the leader has saved (`moving/saved_copy.rs`).
     pub(crate) saved: Option<Revision>,
-    /// The rounds since the witness was noted that have left the copy ahead of it, up to
-    /// [`MISSED_ROUNDS_MAX`]. A member counts none while it runs 0.1.4.
-    pub(crate) missed_rounds: u32,
+    pub(crate) rounds: Rounds,
+}
+
+/// A replica's count of the leader's rounds, each of which should renew the witness.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rounds {
+    /// Those that have left the copy ahead of its noted witness, up to [`MISSED_ROUNDS_MAX`].
+    pub missed: u32,
+    /// What the last counted one has set [`MoveState::complete`] to. 0.1.4 counts none.
+    pub last: Option<(u64, Duration)>,
 }
 
 impl Proofs {
     /// Notes a witness that the primary has confirmed.
     pub(crate) fn note(&mut self, witnessed: Option<Revision>) {
         self.witnessed = witnessed;
-        self.missed_rounds = 0;
-    }
-
-    /// Counts a round of the leader that has ended with the copy at `revision`.
-    pub(crate) fn count_round(&mut self, revision: Revision) {
-        if self.witnessed.is_some_and(|witnessed| witnessed < revision) {
-            self.missed_rounds = MISSED_ROUNDS_MAX.min(self.missed_rounds + 1);
-        }
+        self.rounds.missed = 0;
     }
 
     /// The noted witness, unless it has stopped keeping up with the copy. An old copy of the
     /// primary's disks could then show it too.
     pub(crate) fn recent_witness(&self) -> Option<Revision> {
-        self.witnessed.filter(|_| self.missed_rounds < MISSED_ROUNDS_MAX)
+        self.witnessed.filter(|_| self.rounds.missed < MISSED_ROUNDS_MAX)
     }
 }
 
@@ -337,7 +337,8 @@ record!(MoveState {
     fences,
     proofs as skipped,
 });
-record!(Proofs { witnessed, saved, missed_rounds as trailing });
+record!(Proofs { witnessed, saved, rounds as trailing });
+record!(Rounds { missed, last });
 record!(Fence { epoch, is_raised });
 record!(MoveChange { epoch, standby, step });
 variants!(Step {
@@ -381,7 +382,21 @@ impl MoveState {
         if state.is_standby {
             state.proofs = decode_stored(meta(META_PROOFS)?, "proofs of the standby")?.unwrap_or_default();
         }
+        if state.is_standby && state.proofs.rounds.last != state.complete {
+            // 0.1.4 has applied an unknown number of rounds, and no note can have come meanwhile.
+            state.proofs.rounds = Rounds { missed: MISSED_ROUNDS_MAX, last: state.complete };
+        }
         Ok(state)
+    }
+
+    /// Ends a round of a standby's leader with the copy at `revision`. See [`MoveState::complete`].
+    pub(crate) fn end_round(&mut self, at: u64, lag: Duration, revision: Revision) {
+        self.complete = Some((at, lag));
+        let rounds = &mut self.proofs.rounds;
+        rounds.last = self.complete;
+        if self.proofs.witnessed.is_some_and(|witnessed| witnessed < revision) {
+            rounds.missed = MISSED_ROUNDS_MAX.min(rounds.missed + 1);
+        }
     }
 
     /// The state in a view.

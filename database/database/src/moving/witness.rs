@@ -191,7 +191,9 @@ impl<H: Host> Leader<'_, H> {
         if found < state.proofs.witnessed {
             return propose(self.host, self.stage, &[Step::Witnessed(found)]).await;
         }
-        self.note_witness(found).await;
+        if found >= Some(revision) {
+            self.note_witness(found).await;
+        }
         Ok(())
     }
 
@@ -219,7 +221,7 @@ impl<H: Host> Leader<'_, H> {
             )));
         }
         if own.state.proofs.recent_witness().is_none() {
-            // The note was refused or lost. The rest of the new copy relies on it.
+            // The note was refused or lost. Without it, the copy would not be saved.
             propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
         }
         Ok(())

@@ -4,7 +4,7 @@ use synod_storage::mvcc::{RequestOp, TxnRequest};
 
 use super::costs::{Costly, Link, put};
 use super::*;
-use crate::move_state::MISSED_ROUNDS_MAX;
+use crate::move_state::{META_PROOFS, MISSED_ROUNDS_MAX, MoveState};
 
 const GRANT: Operation = Operation::LeaseGrant { id: LEASE.0, ttl_seconds: LEASE.1 };
 const MANY_KEYS: Revision = 200;
@@ -242,6 +242,34 @@ fn a_note_that_has_fallen_behind_is_no_proof() {
 
     assert_eq!(member.run(pin!(member.leader().renew_witness())), Some(Ok(())));
     assert_eq!(member.progress().state.proofs.recent_witness(), Some(member.progress().revision));
+}
+
+#[test]
+fn a_note_is_no_proof_after_rounds_that_an_older_program_has_applied() {
+    let member = Member::with_lease(Link::Fast, true);
+    member.step(Step::Witnessed(Some(1)));
+    member.end_rounds(1);
+    let proofs = member.view().unwrap().meta(META_PROOFS).unwrap();
+    assert_eq!(MoveState::of(&member.view().unwrap()).unwrap().proofs.recent_witness(), Some(1));
+
+    member.step(Step::Complete(1, Duration::ZERO));
+    let view = member.view().unwrap();
+    let state =
+        MoveState::load(|name| if name == META_PROOFS { Ok(proofs.clone()) } else { view.meta(name) });
+    assert_eq!(state.unwrap().proofs.recent_witness(), None);
+}
+
+/// The replica of another leader may have counted fewer rounds.
+#[test]
+fn a_new_copy_goes_on_with_the_witness_that_has_allowed_it() {
+    let member = Member::with_lease(Link::Fast, true);
+    member.step(Step::Witnessed(Some(1)));
+    member.part(0);
+    member.end_rounds(MISSED_ROUNDS_MAX);
+    member.step(Step::Overtaken { compacted: 9 });
+    let users = Default::default();
+    member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 9, users, is_standby: true });
+    assert_eq!(member.progress().state.proofs.recent_witness(), Some(1));
 }
 
 #[test]

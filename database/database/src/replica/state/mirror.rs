@@ -193,6 +193,8 @@ impl<K: Kv> State<K> {
                     (moving.cluster_id, moving.term) = (cluster_id, term);
                 }
                 (moving.next_page, moving.marks) = (Some(0), Vec::new());
+                // The leader has checked the witness, and no witness can reach the new base yet.
+                moving.proofs.rounds.missed = 0;
                 moving.enter(Phase::Copying, revision, "");
             }
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
@@ -225,10 +227,7 @@ impl<K: Kv> State<K> {
                 );
                 moving.enter(Phase::Stale, revision, &reason);
             }
-            Step::Complete(at, lag) => {
-                moving.complete = Some((at, lag));
-                moving.proofs.count_round(revision);
-            }
+            Step::Complete(at, lag) => moving.end_round(at, lag, revision),
             Step::Fence(is_raised) => {
                 moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
             }
