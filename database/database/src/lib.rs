@@ -87,6 +87,7 @@ mod metadata;
 pub mod move_state;
 #[doc(hidden)]
 pub mod moving;
+mod named_grants;
 pub mod node;
 #[doc(hidden)]
 pub mod outside_copy;

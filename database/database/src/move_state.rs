@@ -12,6 +12,7 @@ use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError, V
 use crate::auth::UserChange;
 use crate::codec::{decode_stored, record, variants};
 use crate::level::Level;
+use crate::named_grants::{META_GRANTS, NamedGrants};
 
 pub(crate) const META_MOVE: &[u8] = b"move";
 pub(crate) const META_PROOFS: &[u8] = b"move proofs";
@@ -199,6 +200,8 @@ pub struct MoveState {
     pub(crate) fences: BTreeMap<u32, Fence>,
     /// What protects the last copy.
     pub proofs: Proofs,
+    /// The grants that members have copied, if their clients have chosen the ids.
+    pub(crate) grants: NamedGrants,
 }
 
 /// An entry of the log. It is refused if the move has gone on since `epoch`.
@@ -233,6 +236,16 @@ pub(crate) enum Step {
     },
     /// Leases with their seconds to live, or with none if they have ended.
     Leases(Vec<(LeaseId, Option<i64>)>),
+    /// As `Leases`, for a grant whose client has chosen the id. See [`NamedGrants`].
+    NamedGrant {
+        id: LeaseId,
+        ttl_seconds: i64,
+    },
+    /// As `Leases`, but it skips the ids of the named grants after the first `grants`.
+    LeasesSince {
+        grants: u64,
+        leases: Vec<(LeaseId, Option<i64>)>,
+    },
     Users(Users),
     Identify {
         cluster_id: u64,
@@ -336,6 +349,7 @@ record!(MoveState {
     forced_at,
     fences,
     proofs as skipped,
+    grants as skipped,
 });
 record!(Proofs { witnessed, saved, rounds as trailing });
 record!(Rounds { missed, last });
@@ -370,6 +384,8 @@ variants!(Step {
     26 => FallBehind(reason),
     27 => TakeFence,
     28 => HoldWayBack(revision),
+    29 => NamedGrant { id, ttl_seconds },
+    30 => LeasesSince { grants, leases },
 });
 
 impl MoveState {
@@ -381,6 +397,8 @@ impl MoveState {
             decode_stored(meta(META_MOVE)?, "records of the move")?.unwrap_or_default();
         if state.is_standby {
             state.proofs = decode_stored(meta(META_PROOFS)?, "proofs of the standby")?.unwrap_or_default();
+        } else if state.phase != Phase::Idle {
+            state.grants = decode_stored(meta(META_GRANTS)?, "grants of the move")?.unwrap_or_default();
         }
         if state.is_standby && state.proofs.rounds.last != state.complete {
             // 0.1.4 has applied an unknown number of rounds, and no note can have come meanwhile.
@@ -507,6 +525,9 @@ impl MoveState {
             Step::Users(users) if users.revision < self.users_revision && phase != Stale => false,
             Step::Leases(_) if phase == Returning => is_current,
             Step::Leases(_) | Step::Users(_) => is_current && phase.source_leads(),
+            Step::NamedGrant { .. } | Step::LeasesSince { .. } => {
+                is_current && phase.source_leads() && !self.is_standby
+            }
             Step::Identify { .. }
             | Step::Replace { .. }
             | Step::Equal { .. }
@@ -549,6 +570,23 @@ impl MoveState {
         fits && *epoch >= self.stage
     }
 
+    /// Begins to lead without the other cluster. The store had `revision` before its skip.
+    pub(crate) fn lead_by_force(&mut self, revision: Revision) {
+        // The keys of a saved copy are older than the revision of their base.
+        let revision = self.saved_revision().unwrap_or(revision);
+        self.next_page = None;
+        self.proofs.saved = None;
+        match self.fenced_by().filter(|_| !self.phase.is_under_way()) {
+            Some(id) => {
+                self.fences.insert(id, Fence::OVERRULED);
+                self.complete = None;
+            }
+            None => self.enter(Phase::Leading, revision, ""),
+        }
+        self.forced_at = Some(revision);
+        self.equal = None;
+    }
+
     /// Enters a phase while the store is at `revision`.
     pub(crate) fn enter(&mut self, phase: Phase, revision: Revision, reason: &str) {
         let before = std::mem::replace(&mut self.phase, phase);
@@ -582,6 +620,16 @@ impl MoveChange {
         matches!(self.step, Step::Force { .. } | Step::ForceStale { .. } | Step::Revert { .. })
     }
 
+    /// What is proposed instead while a member runs 0.1.4, if the change has such a form.
+    pub(crate) fn older_form(&self) -> Option<MoveChange> {
+        let leases = match &self.step {
+            &Step::NamedGrant { id, ttl_seconds } => vec![(id, Some(ttl_seconds))],
+            Step::LeasesSince { leases, .. } => leases.clone(),
+            _ => return None,
+        };
+        Some(MoveChange { epoch: self.epoch, standby: self.standby, step: Step::Leases(leases) })
+    }
+
     pub(crate) fn level(&self) -> Level {
         match self.step {
             Step::ForceStale { .. }
@@ -592,6 +640,8 @@ impl MoveChange {
             | Step::Saved(_)
             | Step::Revert { .. }
             | Step::TakeFence
+            | Step::NamedGrant { .. }
+            | Step::LeasesSince { .. }
             | Step::HoldWayBack(_)
             | Step::FallBehind(_) => Level::WITNESSES,
             _ if self.standby.is_some() => Level::FENCES,
@@ -610,7 +660,10 @@ impl fmt::Debug for MoveChange {
                 write!(f, "repeat the compaction at {revision}")
             }
             Step::Mirror { revision, .. } => write!(f, "repeat revision {revision}"),
-            Step::Leases(leases) => write!(f, "copy {} leases", leases.len()),
+            Step::Leases(leases) | Step::LeasesSince { leases, .. } => {
+                write!(f, "copy {} leases", leases.len())
+            }
+            Step::NamedGrant { id, .. } => write!(f, "copy the grant of lease {id:x}"),
             Step::Users(_) => f.write_str("copy the users"),
             Step::Identify { term, .. } => write!(f, "the source has term {term}"),
             Step::Equal { revision, .. } => write!(f, "equal at revision {revision}"),

@@ -179,6 +179,18 @@ pub trait MemberApi: Send + Sync + 'static {
     /// After any other error it may still take effect.
     fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, RequestError>> + Send;
 
+    /// As [`MemberApi::propose`], for the grant of a lease with an id that no lease has had.
+    ///
+    /// # Errors
+    /// Those of [`MemberApi::propose`].
+    fn grant_new_id(
+        &self,
+        id: LeaseId,
+        ttl_seconds: i64,
+    ) -> impl Future<Output = Result<Applied, RequestError>> + Send {
+        self.propose(Operation::LeaseGrant { id, ttl_seconds })
+    }
+
     /// Reads keys.
     fn range(
         &self,

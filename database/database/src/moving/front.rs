@@ -25,6 +25,15 @@ pub const STANDBY: &str = "this cluster is a standby; send changes to its primar
 pub const READ_ONLY: &str =
     "this member has --follow-read-only, and changes nothing in the cluster that it follows";
 
+/// Who has chosen the ids in a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdOrigin {
+    /// The id of a new lease may be that of one which has just ended.
+    Client,
+    /// The change is a grant, and no lease has had its id.
+    Member,
+}
+
 pub(super) fn limit(host: &impl Host) -> (&'static str, Duration) {
     ("the request", host.config().unit * REQUEST_UNITS)
 }
@@ -77,6 +86,7 @@ async fn reach(host: &impl Host, asked: &MoveState, revision: Revision) -> Progr
 pub async fn change(
     host: &impl Host,
     operation: &Operation,
+    origin: IdOrigin,
     permit: impl Fn() -> Result<(), MoveError>,
 ) -> Result<Option<Executed>, MoveError> {
     let attempts = async {
@@ -95,7 +105,7 @@ pub async fn change(
             if !state.phase.source_leads() {
                 return Ok(None);
             }
-            match pass_on(host, operation, &permit).await {
+            match pass_on(host, operation, origin, &permit).await {
                 Err(MoveError::Fenced | MoveError::Outdated) => pause(host, state.epoch).await,
                 Err(error) if error.is_unsent() => pause(host, state.epoch).await,
                 result => return result.map(Some),
@@ -138,6 +148,7 @@ fn is_way_back_held(host: &impl Host, state: &MoveState) -> bool {
 async fn pass_on(
     host: &impl Host,
     operation: &Operation,
+    origin: IdOrigin,
     permit: &impl Fn() -> Result<(), MoveError>,
 ) -> Result<Executed, MoveError> {
     host.source().connect().await?;
@@ -170,7 +181,7 @@ async fn pass_on(
     }
     host.read_index().await?;
     if let Ok(executed) = &result {
-        repeat_here(host, &sent, operation, executed).await?;
+        repeat_here(host, &sent, operation, origin, executed).await?;
     }
     if host.progress().state.handovers == sent.handovers
         || host.config().flaw == Some(MoveFlaw::TrustsLateAnswers)
@@ -223,13 +234,17 @@ async fn repeat_here(
     host: &impl Host,
     sent: &MoveState,
     operation: &Operation,
+    origin: IdOrigin,
     executed: &Executed,
 ) -> Result<(), MoveError> {
     loop {
         let state = reach(host, sent, executed.revision).await.state;
         let step = match (operation, &executed.outcome) {
             _ if state.handovers != sent.handovers || state.phase.passes_reads_on() => return Ok(()),
-            (_, &Outcome::LeaseGrant { id, ttl_seconds }) => Step::Leases(vec![(id, Some(ttl_seconds))]),
+            (_, &Outcome::LeaseGrant { id, ttl_seconds }) => match origin {
+                IdOrigin::Client => Step::NamedGrant { id, ttl_seconds },
+                IdOrigin::Member => Step::Leases(vec![(id, Some(ttl_seconds))]),
+            },
             // The copy has the deletions by now, so these keys are of a later lease or of another
             // history. The leader finds out which.
             (&Operation::LeaseRevoke { id }, _) if host.view()?.first_lease_key(id, &[])?.is_some() => {

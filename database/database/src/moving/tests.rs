@@ -23,6 +23,7 @@ use synod_storage::mvcc::{
     TxnRequest, View,
 };
 
+use super::front::IdOrigin;
 use super::upkeep::Urgency;
 use super::*;
 use crate::auth::AuthVersion;

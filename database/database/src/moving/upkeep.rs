@@ -42,6 +42,8 @@ pub(super) struct LeaseBaseline {
     pub revision: Revision,
     /// The leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
+    /// The count of [`MoveState::grants`].
+    grants: u64,
 }
 
 /// The member id under which the source is fenced in an epoch.
@@ -158,8 +160,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(leases)
     }
 
-    /// Looks at the leases that a round has just changed. Its entry has no condition, so it may
-    /// have overwritten that of a member which has passed on a later grant of the same id.
+    /// Looks at the leases that a round has just changed. Its entry may have overwritten a later
+    /// grant of the same id, if the log has not counted that one.
     async fn restore_later_leases(&self, epoch: u32, mut ids: Vec<LeaseId>) -> Result<(), MoveError> {
         let present = self.source().leases().await?;
         ids.retain(|id| present.contains(id));
@@ -176,8 +178,9 @@ impl<H: Host> Leader<'_, H> {
     }
 
     pub fn lease_baseline(&self) -> Result<LeaseBaseline, MoveError> {
+        let grants = self.progress()?.state.grants.count();
         let view = self.host.view()?;
-        Ok(LeaseBaseline { revision: view.revision(), leases: view.leases()?.into_iter().collect() })
+        Ok(LeaseBaseline { revision: view.revision(), leases: view.leases()?.into_iter().collect(), grants })
     }
 
     /// Takes the source's leases, except those of which the copy has had news since `own`.
@@ -200,7 +203,16 @@ impl<H: Host> Leader<'_, H> {
                 theirs.insert(*id, *ttl);
             }
         }
-        self.set_leases(epoch, &present, &theirs).await
+        let mut steps = lease_steps(&present, &theirs);
+        // Most clients choose no ids, and a member can then still go back to 0.1.4.
+        if self.progress()?.state.grants.count() > 0 {
+            for step in &mut steps {
+                if let Step::Leases(leases) = step {
+                    *step = Step::LeasesSince { grants: own.grants, leases: std::mem::take(leases) };
+                }
+            }
+        }
+        propose(self.host, epoch, &steps).await
     }
 
     /// Whether a lease has a key that was put after a revision. One key tells whether its id was

@@ -37,6 +37,7 @@ use crate::metadata::{
     held_keys_of, is_local,
 };
 use crate::move_state::{GUESSED_TTL, META_MOVE, META_PROOFS, UNKNOWN_TTL};
+use crate::named_grants::META_GRANTS;
 use crate::shard_map::{
     Division, KeySample, META_ABANDONED, META_COMPARISON, META_INTENTS, META_SHARDS, SpanSet,
 };
@@ -306,6 +307,7 @@ impl<K: Kv> Founding<K> {
             }
             store.set_meta(META_MOVE, None);
             store.set_meta(META_PROOFS, None);
+            store.set_meta(META_GRANTS, None);
         }
         records::inherit(&mut store)?;
         crate::moving::witness::clear(&mut store);

@@ -33,8 +33,11 @@ impl<B: MemberApi> LeaseService<B> {
             return Err(errors::LEASE_TTL_TOO_LARGE.status());
         }
         let ttl_seconds = ttl.max(self.0.limits.lease_ttl_seconds_min());
-        let applied =
-            if id == 0 { self.grant_any(ttl_seconds).await } else { self.grant(id, ttl_seconds).await };
+        let applied = if id == 0 {
+            self.grant_any(ttl_seconds).await
+        } else {
+            self.0.backend.propose(Operation::LeaseGrant { id, ttl_seconds }).await
+        };
         let Applied { revision, outcome: Outcome::LeaseGrant { id, ttl_seconds } } = applied? else {
             return Err(mismatch());
         };
@@ -98,19 +101,15 @@ impl<B: MemberApi> LeaseService<B> {
 }
 
 impl<B: MemberApi> LeaseService<B> {
-    async fn grant(&self, id: LeaseId, ttl_seconds: i64) -> Result<Applied, RequestError> {
-        self.0.backend.propose(Operation::LeaseGrant { id, ttl_seconds }).await
-    }
-
     /// Chooses an id, and another one if that is taken.
     async fn grant_any(&self, ttl_seconds: i64) -> Result<Applied, RequestError> {
         for _ in 1..ATTEMPTS_MAX {
-            match self.grant(choose_id(), ttl_seconds).await {
+            match self.0.backend.grant_new_id(choose_id(), ttl_seconds).await {
                 Err(RequestError::Store(StoreError::LeaseExists(_))) => {}
                 answer => return answer,
             }
         }
-        self.grant(choose_id(), ttl_seconds).await
+        self.0.backend.grant_new_id(choose_id(), ttl_seconds).await
     }
 }
 

@@ -124,7 +124,7 @@ fn a_revocation_in_another_history_leaves_the_lease_of_a_key() {
     member.part(LEASE.0);
     member.source.apply(&GRANT).unwrap();
     let revocation = Operation::LeaseRevoke { id: LEASE.0 };
-    let result = member.run(pin!(front::change(&member, &revocation, || Ok(()))));
+    let result = member.run(pin!(front::change(&member, &revocation, IdOrigin::Client, || Ok(()))));
     assert!(matches!(result, Some(Ok(Some(_)))), "{result:?}");
     assert!(member.has_lease());
 }
@@ -259,17 +259,22 @@ fn a_note_is_no_proof_after_rounds_that_an_older_program_has_applied() {
     assert_eq!(state.unwrap().proofs.recent_witness(), None);
 }
 
-/// The replica of another leader may have counted fewer rounds.
+/// The leader's replica may have counted fewer rounds. 0.1.4 checks no witness, and saves no copy.
 #[test]
-fn a_new_copy_goes_on_with_the_witness_that_has_allowed_it() {
-    let member = Member::with_lease(Link::Fast, true);
-    member.step(Step::Witnessed(Some(1)));
-    member.part(0);
-    member.end_rounds(MISSED_ROUNDS_MAX);
-    member.step(Step::Overtaken { compacted: 9 });
-    let users = Default::default();
-    member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 9, users, is_standby: true });
-    assert_eq!(member.progress().state.proofs.recent_witness(), Some(1));
+fn a_new_copy_goes_on_with_the_witness_only_if_that_has_allowed_it() {
+    for is_saved in [true, false] {
+        let member = Member::with_lease(Link::Fast, true);
+        member.step(Step::Witnessed(Some(1)));
+        member.part(0);
+        member.end_rounds(MISSED_ROUNDS_MAX);
+        member.step(Step::Overtaken { compacted: 9 });
+        if is_saved {
+            member.step(Step::Saved(member.progress().revision));
+        }
+        let users = Default::default();
+        member.step(Step::Begin { id: 1, cluster_id: 1, term: 1, compacted: 9, users, is_standby: true });
+        assert_eq!(member.progress().state.proofs.recent_witness(), is_saved.then_some(1));
+    }
 }
 
 #[test]

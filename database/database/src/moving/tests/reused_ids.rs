@@ -3,6 +3,7 @@
 use super::super::upkeep::REREAD_LEASES_MAX;
 use super::costs::{Costly, Link, put};
 use super::*;
+use crate::move_state::MoveState;
 
 const ID: LeaseId = LEASE.0;
 const SHORT_SECONDS: i64 = 2;
@@ -27,6 +28,12 @@ impl Member<Costly> {
     fn replace_lease_at_source(&self) {
         self.source.apply(&Operation::LeaseRevoke { id: ID }).unwrap();
         self.source.apply(&grant(LONG_SECONDS)).unwrap();
+    }
+
+    fn grant_through_member(&self, origin: IdOrigin) {
+        let operation = grant(SHORT_SECONDS);
+        let answer = self.run(pin!(front::change(self, &operation, origin, || Ok(()))));
+        assert!(matches!(answer, Some(Ok(Some(_)))), "{answer:?}");
     }
 
     fn seconds_of_lease(&self) -> Option<i64> {
@@ -60,6 +67,35 @@ fn a_round_restores_a_lease_that_was_granted_while_it_ended_the_earlier_one() {
     member.source.after_lists.replace([None, Some(grant(SHORT_SECONDS))].into());
     assert_eq!(member.run(pin!(member.leader().follow_leases_and_compactions())), Some(Ok(())));
     assert_eq!(member.seconds_of_lease(), Some(SHORT_SECONDS));
+}
+
+// Guarantee (cluster): The leader's late entry for an ended lease does not end a later one with the
+// same id, so a forced switch keeps an acknowledged grant.
+#[test]
+fn the_end_of_a_lease_that_is_copied_late_spares_its_successor() {
+    let member = Member::with_short_leases(0);
+    member.grant_through_member(IdOrigin::Client);
+    let leader = member.leader();
+    let epoch = member.progress().state.epoch;
+    let before = leader.lease_baseline().unwrap();
+    member.source.apply(&Operation::LeaseRevoke { id: ID }).unwrap();
+    member.grant_through_member(IdOrigin::Client);
+    assert_eq!(member.run(pin!(leader.adopt_leases(epoch, &before, BTreeMap::new()))), Some(Ok(())));
+    assert_eq!(member.seconds_of_lease(), Some(SHORT_SECONDS));
+    assert_eq!(MoveState::of(&member.view().unwrap()).unwrap().grants.since(1), [ID]);
+
+    let after = leader.lease_baseline().unwrap();
+    assert_eq!(member.run(pin!(leader.adopt_leases(epoch, &after, BTreeMap::new()))), Some(Ok(())));
+    assert_eq!(member.seconds_of_lease(), None);
+}
+
+/// 0.1.4 could not read the entry of a counted one.
+#[test]
+fn a_grant_with_an_id_of_the_member_is_not_counted() {
+    let member = Member::with_short_leases(0);
+    member.grant_through_member(IdOrigin::Member);
+    assert_eq!(member.seconds_of_lease(), Some(SHORT_SECONDS));
+    assert_eq!(member.progress().state.grants.count(), 0);
 }
 
 #[test]
@@ -102,7 +138,7 @@ fn a_grant_is_not_acknowledged_if_a_switch_has_kept_only_the_earlier_lease() {
     member.enter(Phase::Switching);
     member.source.apply(&Operation::LeaseRevoke { id: ID }).unwrap();
     let operation = grant(LONG_SECONDS);
-    let mut request = pin!(front::change(&member, &operation, || Ok(())));
+    let mut request = pin!(front::change(&member, &operation, IdOrigin::Client, || Ok(())));
     assert_eq!(request.as_mut().now_or_never(), None);
 
     member.enter(Phase::Leading);

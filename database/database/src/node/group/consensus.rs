@@ -273,7 +273,8 @@ impl Consensus {
     }
 
     /// A change in a form that all members read, if there is one. While a member of an older
-    /// version is left, changes of members and alarms go without their callers.
+    /// version is left, changes of members and alarms go without their callers, and those of a move
+    /// take their older forms.
     pub fn readable_form(&self, bytes: Bytes, fx: &Fx<'_, '_>) -> Option<Bytes> {
         let level = Envelope::peek_level(&bytes);
         let is_older = |member| fx.peers.reads_less(member, level);
@@ -283,7 +284,13 @@ impl Consensus {
             let envelope = Envelope { change: envelope.change.without_caller(), ..envelope };
             return self.may_write(envelope.change.level(), fx).then(|| envelope.encode());
         }
-        self.may_write(level, fx).then_some(bytes)
+        if self.may_write(level, fx) {
+            return Some(bytes);
+        }
+        let envelope = Envelope::decode(bytes)?;
+        let Change::Move(change) = &envelope.change else { return None };
+        let change = Change::Move(change.older_form()?.into());
+        self.may_write(change.level(), fx).then(|| Envelope { change, ..envelope }.encode())
     }
 }
 

@@ -323,8 +323,9 @@ impl Group {
 
     /// Takes a client's change, or refuses it at once.
     fn propose(&mut self, cx: &Context<'_>, id: RequestId, change: Change, fx: &mut Fx<'_, '_>) {
-        // A change of members or alarms with a caller has an older form without one.
-        let level = match change {
+        // A change that has an older form needs only the level of that.
+        let level = match &change {
+            Change::Move(change) if change.older_form().is_some() => Level::MOVE,
             Change::Membership(..) => Level::MEMBERS,
             Change::Cluster(..) => Level::ALARMS,
             _ => change.level(),

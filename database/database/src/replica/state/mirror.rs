@@ -20,6 +20,7 @@ use crate::move_state::{
 };
 use crate::moving::Room;
 use crate::moving::witness::{self, Witness};
+use crate::named_grants::META_GRANTS;
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::Batch;
 
@@ -193,17 +194,26 @@ impl<K: Kv> State<K> {
                     (moving.cluster_id, moving.term) = (cluster_id, term);
                 }
                 (moving.next_page, moving.marks) = (Some(0), Vec::new());
-                // The leader has checked the witness, and no witness can reach the new base yet.
-                moving.proofs.rounds.missed = 0;
                 moving.enter(Phase::Copying, revision, "");
             }
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
             Step::HoldWayBack(_) => {}
             Step::Witnessed(revision) => moving.proofs.note(revision),
-            Step::Saved(revision) => moving.proofs.saved = Some(revision),
+            Step::Saved(revision) => {
+                moving.proofs.saved = Some(revision);
+                // The leader has checked the witness, and none can reach the new copy's base.
+                moving.proofs.rounds.missed = 0;
+            }
             Step::FallBehind(reason) => moving.enter(Phase::Copying, revision, &reason),
-            Step::Leases(leases) => leases.into_iter().for_each(|(id, ttl)| self.set_lease(id, ttl, batch)),
+            Step::Leases(leases) => self.set_leases(leases, &[], batch),
+            Step::LeasesSince { grants, leases } => {
+                self.set_leases(leases, moving.grants.since(grants), batch)
+            }
+            Step::NamedGrant { id, ttl_seconds } => {
+                self.set_lease(id, Some(ttl_seconds), batch);
+                moving.grants.add(id);
+            }
             // Patroni fails if the term of a cluster goes down.
             Step::Identify { cluster_id, term } => {
                 (moving.cluster_id, moving.term) = (cluster_id, term.max(moving.term))
@@ -241,18 +251,7 @@ impl<K: Kv> State<K> {
                 }
                 batch.abandoned = Some((Span::ALL, revision));
                 self.compacting = true;
-                // The keys of a saved copy are older than the revision of their base.
-                let revision = moving.saved_revision().unwrap_or(revision);
-                moving.next_page = None;
-                moving.proofs.saved = None;
-                match moving.fenced_by().filter(|_| !moving.phase.is_under_way()) {
-                    Some(id) => {
-                        moving.fences.insert(id, Fence::OVERRULED);
-                        moving.complete = None;
-                    }
-                    None => moving.enter(Phase::Leading, revision, ""),
-                }
-                (moving.forced_at, moving.equal) = (Some(revision), None);
+                moving.lead_by_force(revision);
             }
         }
         self.release_way_back(moving.phase);
@@ -260,18 +259,30 @@ impl<K: Kv> State<K> {
         if moving.handovers != self.moving.handovers || has_new_fence {
             // The source may be restored from a snapshot of this cluster, which has this revision.
             moving.users_revision = moving.users_revision.min(self.auth.version().revision);
-            // The source renews leases without a record here.
-            for (id, ttl, has_checkpoint) in expect_engine(self.store.present_leases()) {
-                if ttl == UNKNOWN_TTL {
-                    self.set_lease(id, Some(GUESSED_TTL), batch);
-                } else if has_checkpoint {
-                    self.checkpoint_leases(vec![(id, 0)], &mut batch.applied);
-                }
-            }
+            self.restart_leases(batch);
         }
         batch.has_new_phase |= moving.epoch != self.moving.epoch || has_new_fence;
         self.store_move(moving);
         Reply::Completed
+    }
+
+    /// Gives each lease its full time, because the source renews leases without a record here.
+    fn restart_leases(&mut self, batch: &mut Batch) {
+        for (id, ttl, has_checkpoint) in expect_engine(self.store.present_leases()) {
+            if ttl == UNKNOWN_TTL {
+                self.set_lease(id, Some(GUESSED_TTL), batch);
+            } else if has_checkpoint {
+                self.checkpoint_leases(vec![(id, 0)], &mut batch.applied);
+            }
+        }
+    }
+
+    fn set_leases(&mut self, leases: Vec<(LeaseId, Option<i64>)>, skipped: &[LeaseId], batch: &mut Batch) {
+        for (id, ttl_seconds) in leases {
+            if !skipped.contains(&id) {
+                self.set_lease(id, ttl_seconds, batch);
+            }
+        }
     }
 
     fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>, batch: &mut Batch) {
@@ -286,6 +297,9 @@ impl<K: Kv> State<K> {
         if moving.proofs != self.moving.proofs {
             let proofs = Some(moving.proofs).filter(|proofs| *proofs != Proofs::default());
             self.store.set_meta(META_PROOFS, proofs.map(|proofs| proofs.to_bytes()));
+        }
+        if moving.grants != self.moving.grants {
+            self.store.set_meta(META_GRANTS, Some(moving.grants.to_bytes()));
         }
         self.moving = Arc::new(moving);
     }

@@ -2,6 +2,8 @@
 
 use synod_database::auth::Caller;
 use synod_database::codec::Codec;
+use synod_database::move_state::MoveChange;
+use synod_database::raft::Payload;
 
 use super::MembershipAction::{Add, Promote, Remove};
 use super::*;
@@ -114,6 +116,33 @@ fn a_sixth_member_votes_while_an_older_program_is_left() {
     world.join(7);
     world.run(2 * REPLACE_AFTER_MILLIS);
     assert_eq!((world.voters(), world.list().observers), (ids(1..=6), ids(7..=7)));
+}
+
+// Guarantee (cluster): A grant with a chosen id is copied while a member runs 0.1.4.
+#[test]
+fn a_step_of_a_move_takes_its_older_form_beside_an_older_program() {
+    const NAMED_GRANT: u8 = 29;
+    let epoch_and_standby = (0_u32, None::<u32>);
+    let step = (NAMED_GRANT, (7_i64, 60_i64));
+    let change = MoveChange::from_bytes((epoch_and_standby, step).to_bytes()).unwrap();
+    let mut world = World::of(3);
+    let (leader, [follower, old]) = world.roles();
+    for level in [Level::INTENTS, Level::NEWEST] {
+        // The follower takes the old member for a new one.
+        world.cluster.step(leader, Input::Receive { from: old, message: reads(level) });
+        for node in [leader, follower] {
+            let reply = world.ask(node, Command::Propose(Change::Move(change.clone().into())));
+            // The replica has got the entry, and has no move.
+            assert_eq!(reply, Some(Reply::Refused(Refusal::Moving)));
+            let log = world.group(leader).raft().log();
+            let entry = log.entry(log.last().index).unwrap();
+            let Payload::Command(bytes) = &entry.payload else {
+                panic!("expected a change, found {entry:?}")
+            };
+            let expected = if level == Level::NEWEST { level } else { Level::MOVE };
+            assert_eq!(Level(bytes[0]), expected);
+        }
+    }
 }
 
 #[test]

@@ -38,6 +38,7 @@ use futures_util::FutureExt as _;
 use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
 use synod_database::maintenance;
+use synod_database::moving::front::IdOrigin;
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::query::fold_hash as fold;
 use synod_database::shard_map::{Abandonment, AutoMode, IntentChange, Intents, Plan, ShardChange};
@@ -370,8 +371,16 @@ impl MemberApi for MemberHandle {
 
     fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, RequestError>> + Send {
         match self.shared.moving.is_active() {
-            true => self.propose_in_move(operation).left_future(),
+            true => self.propose_in_move(operation, IdOrigin::Client).left_future(),
             false => self.propose_here(operation).right_future(),
+        }
+    }
+
+    async fn grant_new_id(&self, id: LeaseId, ttl_seconds: i64) -> Result<Applied, RequestError> {
+        let operation = Operation::LeaseGrant { id, ttl_seconds };
+        match self.shared.moving.is_active() {
+            true => self.propose_in_move(operation, IdOrigin::Member).await,
+            false => self.propose_here(operation).await,
         }
     }
 

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use synod_database::auth::{AuthError, Rights};
 use synod_database::move_state::{MoveState, Order, Phase};
+use synod_database::moving::front::IdOrigin;
 use synod_database::moving::orders::{self, FENCE, REHEARSAL};
 use synod_database::moving::{
     Exchange, Executed, FENCED, Host as _, MoveError, Primary, Progress, Source as _, front,
@@ -33,7 +34,7 @@ impl MemberHandle {
         &self.shared.moving.source
     }
 
-    pub(super) fn propose_in_move(&self, operation: Operation) -> Answer<'_, Applied> {
+    pub(super) fn propose_in_move(&self, operation: Operation, origin: IdOrigin) -> Answer<'_, Applied> {
         Box::pin(async move {
             // etcd would take a key that this cluster cannot repeat.
             check_operation(&operation, usize::MAX)?;
@@ -51,7 +52,7 @@ impl MemberHandle {
                 false => Err(AuthError::OldRevision.into()),
             };
             loop {
-                match front::change(&MoveHost(self), &operation, permit).await? {
+                match front::change(&MoveHost(self), &operation, origin, permit).await? {
                     Some(Executed { revision, outcome }) => return Ok(Applied { revision, outcome }),
                     None => match self.propose_here(operation.clone()).await {
                         Err(RequestError::Moving) => {}

@@ -30,6 +30,7 @@ use synod_database::watch::{WatchEnd, WatchOutput};
 use synod_machine::NodeId;
 use synod_sim::{Clients, Plan, Stream};
 use synod_storage::kv::{MemoryKv, Span};
+use synod_storage::mvcc::{KeyRange, RangeRequest};
 
 use super::driver::{Driver, Start};
 use super::nodes::Nodes;
@@ -196,7 +197,7 @@ impl BitRot {
     }
 
     /// Whether a damaged member has given up lost keys of a shard that no other member has, running
-    /// or down, or has refused a change while it has such a shard. The rest is left to the checks.
+    /// or down, or has refused a change and cannot read such a shard. The rest is left to the checks.
     pub fn has_lost_last_copy(&self, view: &dyn Nodes, members: &[NodeId]) -> bool {
         self.damaged.iter().any(|node| {
             let Some(replica) = view.replica(*node).filter(|it| it.is_divided() && it.is_damaged()) else {
@@ -204,7 +205,7 @@ impl BitRot {
             };
             let report = replica.damage();
             let is_concerned = |span: &Span| {
-                let may_have_refused = report.refused > 0 && replica.held_keys().covers(span);
+                let may_have_refused = report.refused > 0 && has_unreadable_keys(replica, span);
                 may_have_refused || report.last_given_up.as_ref().is_some_and(|it| it.overlaps(span))
             };
             let mut shards = replica.shard_map().iter().filter(|(span, _)| is_concerned(span));
@@ -263,6 +264,13 @@ pub fn lacks_sound_copy(view: &dyn Nodes, members: &[NodeId]) -> bool {
     }
     let mut divided = replicas().filter(|replica| replica.is_divided() && needs_copy(replica.damage()));
     divided.any(|replica| is_only_holder(replica, view, members))
+}
+
+/// Whether a replica holds these keys, and meets damage among them.
+fn has_unreadable_keys(replica: &Replica<MemoryKv>, span: &Span) -> bool {
+    let range = KeyRange::from(span.clone());
+    let read = || replica.view().range(&RangeRequest { range, ..RangeRequest::default() });
+    replica.held_keys().covers(span) && read().is_err_and(|error| error.is_damage())
 }
 
 /// Whether a member runs, and holds these keys.

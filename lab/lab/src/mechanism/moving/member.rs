@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use synod_database::change::Change;
+use synod_database::moving::front::IdOrigin;
 use synod_database::moving::{
     self, Executed, Host, MoveConfig, MoveError, Progress, Source as _, SourceHash, Spool, front,
 };
@@ -66,7 +67,7 @@ impl Member {
 
     pub async fn change(&self, operation: &Operation) -> Result<Executed, MoveError> {
         loop {
-            if let Some(executed) = front::change(self, operation, || Ok(())).await? {
+            if let Some(executed) = front::change(self, operation, IdOrigin::Client, || Ok(())).await? {
                 self.shared.count("client.changes passed on");
                 return Ok(executed);
             }
