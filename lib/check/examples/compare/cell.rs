@@ -10,8 +10,7 @@ use synod_check::specification::{EntryInput, EntryOutput};
 
 use super::ours::{self, REGISTER, store};
 use super::rows::{Generated, ROWS, StoreHistory};
-use super::wing_gong::Bounds;
-use super::{stateright, wing_gong};
+use super::wing_gong::{self, Bounds};
 
 /// The memory limit of a measurement.
 pub const MEMORY_BYTES_MAX: u64 = 2 << 30;
@@ -30,8 +29,6 @@ pub enum Checker {
     Ours,
     /// The search of Wing and Gong with Lowe's memo.
     WingGong,
-    /// The tester of the crate `stateright`.
-    Stateright,
 }
 
 impl Checker {
@@ -40,12 +37,11 @@ impl Checker {
         match self {
             Self::Ours => "ours",
             Self::WingGong => "Wing-Gong-Lowe",
-            Self::Stateright => "stateright",
         }
     }
 
     fn from_name(name: &str) -> Option<Self> {
-        [Self::Ours, Self::WingGong, Self::Stateright].into_iter().find(|checker| checker.name() == name)
+        [Self::Ours, Self::WingGong].into_iter().find(|checker| checker.name() == name)
     }
 
     /// Whether the history keeps its model; `None` if that is not known, or not a question for this
@@ -55,13 +51,9 @@ impl Checker {
         match (self, history) {
             (Self::Ours, history) => ours::judge(history),
             (Self::WingGong, Generated::Register(history)) => wing_gong::check(&REGISTER, history, bounds),
-            (Self::Stateright, Generated::Register(history)) => stateright::check(&REGISTER, history),
-            // Neither of them divides a history, so it is divided for them.
+            // This search does not divide a history, so it is divided for it.
             (Self::WingGong, Generated::KeyValue(history)) => {
                 each_key(history, |part| wing_gong::check(&store().inner, part, bounds))
-            }
-            (Self::Stateright, Generated::KeyValue(history)) => {
-                each_key(history, |part| stateright::check(&store().inner, part))
             }
             (_, Generated::Replicated(..) | Generated::Transactions(..)) => None,
         }

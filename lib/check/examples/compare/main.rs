@@ -4,15 +4,14 @@
 //! Each cell is measured in its own process, so that the peak memory belongs to it, and is stopped
 //! after twenty seconds (`--seconds`) or at 2 GB. A cell has two figures: one for a history that
 //! keeps the model, and one for a history with something impossible near its end. The others are
-//! the search of Wing and Gong with Lowe's memo, implemented from the papers, and the tester of the
-//! crate `stateright`. Porcupine's figures were recorded on another machine of this kind. Any
-//! checker that is a command can be added with `--peer 'name=command {file}'`.
+//! the search of Wing and Gong with Lowe's memo, implemented from the papers, and Porcupine, whose
+//! figures were recorded on another machine of this kind. Any checker that is a command can be
+//! added with `--peer 'name=command {file}'`.
 
 mod cell;
 mod ours;
 mod peers;
 mod rows;
-mod stateright;
 mod table;
 mod wing_gong;
 
@@ -28,9 +27,6 @@ const TIME_MAX: Duration = Duration::from_secs(20);
 const QUICK_TIME_MAX: Duration = Duration::from_secs(2);
 /// A quick comparison leaves out longer histories.
 const QUICK_LEN_MAX: usize = 10_000;
-/// Longer histories are not given to the tester of `stateright`, which copies all that is left at
-/// every step.
-const STATERIGHT_LEN_MAX: usize = 1_000;
 
 const USAGE: &str =
     "usage: compare [--quick] [--seconds N] [--markdown] [--only TEXT] [--peer 'name=command {file}']...";
@@ -105,14 +101,11 @@ fn compare(options: &Options) -> i32 {
         is_wrong |= ours.is_wrong();
         let mut entries =
             vec![Entry { checker: "ours".to_owned(), times: ours.times(), peak: Some(ours.peak()) }];
-        for checker in [Checker::WingGong, Checker::Stateright] {
-            let theirs = Both::of_peer(checker, index, row.workload, time_max);
-            let nothing = || NOTHING.to_owned();
-            let times = theirs.as_ref().map_or_else(nothing, Both::times);
-            let peak = theirs.as_ref().map_or_else(nothing, Both::peak);
-            let peak = (checker == Checker::WingGong).then_some(peak);
-            entries.push(Entry { checker: checker.name().to_owned(), times, peak });
-        }
+        let theirs = Both::of_wing_gong(index, row.workload, time_max);
+        let nothing = || NOTHING.to_owned();
+        let times = theirs.as_ref().map_or_else(nothing, Both::times);
+        let peak = theirs.as_ref().map_or_else(nothing, Both::peak);
+        entries.push(Entry { checker: Checker::WingGong.name().to_owned(), times, peak: Some(peak) });
         let recorded = row.recorded.to_owned();
         entries.push(Entry { checker: "Porcupine".to_owned(), times: recorded, peak: None });
         for peer in &options.peers {
@@ -141,14 +134,10 @@ impl Both {
         Self([false, true].map(|broken| Cell::measure(checker, row, broken, time_max)))
     }
 
-    /// The same of another checker, where it can follow.
-    fn of_peer(checker: Checker, index: usize, workload: Workload, time_max: Duration) -> Option<Self> {
-        let len_max = match checker {
-            Checker::Stateright => STATERIGHT_LEN_MAX,
-            Checker::Ours | Checker::WingGong => usize::MAX,
-        };
+    /// Returns `None` for a workload that this search cannot judge.
+    fn of_wing_gong(index: usize, workload: Workload, time_max: Duration) -> Option<Self> {
         let is_object = matches!(workload, Workload::Register { .. } | Workload::KeyValue { .. });
-        (is_object && workload.len() <= len_max).then(|| Self::measure(checker, index, time_max))
+        is_object.then(|| Self::measure(Checker::WingGong, index, time_max))
     }
 
     fn times(&self) -> String {
