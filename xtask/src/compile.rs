@@ -2,17 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::Context as _;
-use synod_test_cluster::command::{cargo, find, output, run, words};
+use synod_test_cluster::command::{cargo, output, run};
 use synod_test_cluster::repository;
 
-const TARGETS: [&str; 2] = ["aarch64-unknown-linux-gnu", "aarch64-apple-darwin"];
-/// A version of Rust for which conda-forge has the standard libraries of both targets.
-const CONDA_RUST: &str = "1.94.0";
-/// What has become stable after that version, and is used here or in a dependency.
-const STABLE_SINCE: &str = "atomic_try_update,cfg_select,if_let_guard,ptr_as_ref_unchecked";
+use crate::needs::{self, LINUX_ARM64, MACOS_ARM64, Need};
+
+const TARGETS: [Need; 2] = [LINUX_ARM64, MACOS_ARM64];
 
 /// Check the builds that the tests do not make
 #[derive(clap::Args)]
@@ -43,7 +40,8 @@ impl Compile {
             What::Targets => {
                 let libraries: Vec<_> =
                     packages.iter().filter_map(|package| package["links"].as_str()).collect();
-                TARGETS.into_iter().try_for_each(|target| check_target(target, &libraries))
+                needs::provide(&TARGETS)?;
+                TARGETS.iter().try_for_each(|target| check_target(target.name(), &libraries))
             }
             What::Packages => {
                 let private =
@@ -74,43 +72,11 @@ fn check_outside(package: &str) -> anyhow::Result<()> {
 /// are switched off, and no C compiler for the target is needed.
 fn check_target(target: &str, libraries: &[&str]) -> anyhow::Result<()> {
     let folder = repository::target().join("targets");
-    let mut check =
-        cargo(&format!("check --quiet --keep-going --package synod --ignore-rust-version --target {target}"));
+    let mut check = cargo(&format!("check --quiet --keep-going --package synod --target {target}"));
     for library in libraries {
         check.args(["--config", &format!("target.{target}.{library}.rustc-link-lib=[]")]);
     }
-    use_toolchain(&mut check, target, &folder, (CONDA_RUST, &TARGETS))?;
-    if check.get_envs().any(|(name, _)| name == "RUSTC") {
-        check.env("RUSTC_BOOTSTRAP", "1").env("RUSTFLAGS", format!("-Zcrate-attr=feature({STABLE_SINCE})"));
-    }
-    run(&mut check)?;
+    run(check.env("CARGO_TARGET_DIR", folder))?;
     println!("The program compiles for {target}.");
-    Ok(())
-}
-
-/// Lets a command of cargo compile for `target`, and keep its files in `folder`. If the usual
-/// toolchain lacks the target, this version of Rust with these targets is installed there.
-pub fn use_toolchain(
-    cargo: &mut Command,
-    target: &str,
-    folder: &Path,
-    (version, targets): (&str, &[&str]),
-) -> anyhow::Result<()> {
-    cargo.env("CARGO_TARGET_DIR", folder);
-    let own = output(&mut words(&format!("rustc --print target-libdir --target {target}")))?;
-    if Path::new(own.trim()).exists() {
-        return Ok(());
-    }
-    let toolchain = folder.join("toolchain");
-    if !toolchain.join("lib/rustlib").join(target).exists() {
-        find("micromamba")
-            .with_context(|| format!("run `rustup target add {target}`, or install micromamba"))?;
-        let mut install = words("micromamba create --yes --quiet --channel conda-forge --prefix");
-        run(install
-            .arg(&toolchain)
-            .arg(format!("rust={version}"))
-            .args(targets.iter().map(|target| format!("rust-std-{target}={version}"))))?;
-    }
-    cargo.env("RUSTC", toolchain.join("bin/rustc"));
     Ok(())
 }

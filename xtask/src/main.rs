@@ -21,10 +21,12 @@ mod fuzz;
 mod generate;
 mod interop;
 mod live;
-mod mermaid;
+mod manual;
 mod model_tests;
+mod needs;
 mod new_cluster;
 mod released;
+mod scripts;
 mod services;
 mod site;
 
@@ -50,7 +52,6 @@ enum Command {
     Generate(generate::Generate),
     Interop(interop::Interop),
     Live(live::Live),
-    Mermaid(mermaid::Mermaid),
     /// Move from a running etcd to Synod and back, under load and with failures
     Move(Forwarded),
     NewCluster(new_cluster::NewCluster),
@@ -58,6 +59,7 @@ enum Command {
     Released(released::Released),
     /// Measure how many more puts and gets six and nine members can take than three
     Scale(Forwarded),
+    Scripts(scripts::Scripts),
     Services(services::Services),
     Site(site::Site),
     /// Inject faults into a real cluster under load, and check what its clients saw
@@ -89,10 +91,10 @@ fn main() -> anyhow::Result<()> {
         Command::Generate(command) => command.run(),
         Command::Interop(command) => command.run(),
         Command::Live(command) => command.run(),
-        Command::Mermaid(command) => command.run(),
         Command::NewCluster(command) => command.run(),
         Command::Picture(command) => command.run(),
         Command::Released(command) => command.run(),
+        Command::Scripts(command) => command.run(),
         Command::Services(command) => command.run(),
         Command::Site(command) => command.run(),
         // A client that is not optimized would limit the rate, and take the cores from the servers.

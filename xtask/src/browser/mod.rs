@@ -14,8 +14,10 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use synod_test_cluster::{Program, ServerKind, command, repository};
 
+/// The files that check only the static site.
+const ONLY_SITE_CHECKS: [&str; 2] = ["manual", "site"];
 /// The files that can check the static site. The others call the API of a server.
-const SITE_CHECKS: [&str; 2] = ["course", "site"];
+const SITE_CHECKS: [&str; 3] = ["course", "manual", "site"];
 
 /// Check the web pages in headless Chromium
 #[derive(clap::Args)]
@@ -26,7 +28,7 @@ pub struct Arguments {
     /// Only check the types of the scripts, which needs no program
     #[arg(long, conflicts_with_all = ["pages", "program", "site"])]
     types: bool,
-    /// Check the static site instead, by default with the files `course` and `site`
+    /// Check the static site instead, by default with the files `course`, `manual` and `site`
     #[arg(long)]
     site: bool,
     /// The program; by default it is built from this tree
@@ -57,7 +59,11 @@ impl Arguments {
         for entry in fs::read_dir(repository::root().join("xtask/browser"))? {
             known.extend(entry?.file_name().to_string_lossy().strip_suffix(".test.js").map(str::to_owned));
         }
-        known.retain(|page| if self.site { SITE_CHECKS.contains(&page.as_str()) } else { page != "site" });
+        if self.site {
+            known.retain(|page| SITE_CHECKS.contains(&page.as_str()));
+        } else {
+            known.retain(|page| !ONLY_SITE_CHECKS.contains(&page.as_str()));
+        }
         known.sort();
         for page in &self.pages {
             ensure!(known.contains(page), "expected one of {}, found `{page}`", known.join(", "));
@@ -99,7 +105,7 @@ impl Picture {
 }
 
 /// Installs npm's packages, and returns their folder.
-fn install_packages() -> anyhow::Result<PathBuf> {
+pub fn install_packages() -> anyhow::Result<PathBuf> {
     let npm = command::find("npm").context("npm is missing: install Node.js 26 or later")?;
     let folder = repository::target().join("browser");
     fs::create_dir_all(&folder)?;

@@ -20,6 +20,7 @@ use synod_test_cluster::command::{output, words};
 use synod_test_cluster::repository;
 
 use self::steps::{Lane, PROGRAM, STEPS, Step};
+use crate::needs::{self, Need};
 
 /// Run the checks that a change needs, or with --all those of a release
 #[derive(clap::Args, Default)]
@@ -56,15 +57,28 @@ impl Ci {
         if self.list {
             for step in STEPS {
                 println!(
-                    "{:<9} {:<9} {}",
+                    "{:<11} {:<9} {}",
                     step.name,
                     if is_chosen(step) { "runs" } else { "left out" },
                     step.what
                 );
+                if !step.needs.is_empty() {
+                    println!(
+                        "{:<21} needs {}",
+                        "",
+                        Vec::from_iter(step.needs.iter().map(Need::name)).join(", ")
+                    );
+                }
             }
             return Ok(());
         }
         let begin = Instant::now();
+        let needed = Vec::from_iter(steps.iter().flat_map(|step| step.needs).copied());
+        if let Err(error) = needs::provide(&needed) {
+            println!(
+                "{error:#}\nThe steps that need these will fail. `.ci/run --install` installs most of them."
+            );
+        }
         let outcomes = perform_all(&steps);
         println!("\n=== summary, {:.1} minutes", begin.elapsed().as_secs_f64() / 60.0);
         if let Some(Outcome { step, took, .. }) = outcomes.iter().find(|outcome| outcome.step.name == "test")
@@ -73,7 +87,7 @@ impl Ci {
         }
         for Outcome { step, took, failure } in &outcomes {
             println!(
-                "{:<9} {:>5.0} s  {}",
+                "{:<11} {:>5.0} s  {}",
                 step.name,
                 took.as_secs_f64(),
                 failure.as_deref().unwrap_or("ok")
@@ -157,6 +171,8 @@ fn perform(step: &'static Step, built: &OnceLock<()>) -> Outcome {
 /// Runs the command under its time limit, and writes its output to the step's log.
 fn run_step(step: &Step, built: &OnceLock<()>) -> anyhow::Result<()> {
     let mut log = File::create(log_path(step)?)?;
+    needs::check(step.needs)?;
+    let stand_ins = tempfile::tempdir()?;
     let program = |name: &str| {
         let path = repository::target().join("debug").join(name);
         ensure!(path.exists(), "{} is missing; the step `test` builds it", path.display());
@@ -176,6 +192,7 @@ fn run_step(step: &Step, built: &OnceLock<()>) -> anyhow::Result<()> {
         .args(line)
         .current_dir(repository::root())
         .env("CARGO_TERM_COLOR", "never")
+        .env("PATH", needs::path_with_only(step.needs, stand_ins.path())?)
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
         .stderr(writer)

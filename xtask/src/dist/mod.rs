@@ -1,11 +1,12 @@
-//! `cargo xtask dist`: makes the archive and the Debian package, with their checksums.
+//! `cargo xtask dist`: makes the archive, the Debian package and the image, with their checksums.
 //!
-//! Both have the same files below `usr`. The package adds those of `deploy/debian/`.
+//! The first two have the same files below `usr`. The package adds those of `deploy/debian/`.
 
-mod manual;
+mod architecture;
+mod image;
+mod image_trial;
 mod notices;
 
-use std::env::consts::{ARCH, OS};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,10 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use synod_test_cluster::command::{find, output, run, words};
-use synod_test_cluster::{Program, ServerKind, repository};
+use synod_test_cluster::repository;
+
+use self::architecture::Architecture;
+use crate::{manual, needs};
 
 /// The completion scripts, by shell.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -33,85 +37,154 @@ const DEBIAN: [(&str, &str, u32); 7] = [
     ("postrm", "DEBIAN/postrm", 0o755),
 ];
 
-/// Make the archive and the Debian package in target/dist; as root, also try the package
+/// Make the archive, the Debian package and the OCI image in target/dist; as root, also try them
 #[derive(clap::Args)]
 pub struct Dist {
-    /// The program; built from this tree if it is not named
+    /// A program for this machine; built from this tree if it is not named
     #[arg(long, value_name = "PROGRAM")]
     program: Option<PathBuf>,
+    /// The processors to build for [default: this machine's]
+    #[arg(long, value_delimiter = ',', value_name = "NAME", conflicts_with = "program")]
+    arch: Vec<Architecture>,
+}
+
+/// A built program.
+struct Release {
+    program: PathBuf,
+    version: String,
+    architecture: Architecture,
 }
 
 impl Dist {
     /// Runs the command.
     pub fn run(self) -> anyhow::Result<()> {
-        let program = Program::find(ServerKind::Synod, self.program)?.path;
-        let version = output(Command::new(&program).arg("--version"))?;
-        let version = version.split_whitespace().last().context("the program prints no version")?;
-        let (folder, stage) = (repository::target().join("dist"), tempfile::tempdir()?);
+        let architectures = if self.arch.is_empty() { vec![Architecture::own()?] } else { self.arch };
+        let is_debian = find("dpkg-deb").is_some();
+        let is_root = rustix::process::geteuid().is_root();
+        let mut needed = Vec::from_iter(architectures.iter().flat_map(|it| it.needs()));
+        if is_debian {
+            needed.push(needs::AUTHORITIES);
+        }
+        if is_debian && is_root {
+            needed.extend([needs::BUBBLEWRAP, needs::IP, needs::OPENSSL, needs::UMOCI]);
+        }
+        needs::provide(&needed)?;
+
+        let folder = repository::target().join("dist");
         if folder.exists() {
             fs::remove_dir_all(&folder)?;
         }
         fs::create_dir_all(&folder)?;
-        write_files(&program, &stage.path().join("usr"))?;
-        run(words("chmod -R u=rwX,go=rX").arg(stage.path()))?;
+        for architecture in architectures {
+            let release = Release::of(architecture, self.program.as_deref())?;
+            let stage = tempfile::tempdir()?;
+            release.write_files(&stage.path().join("usr"))?;
+            release.make_archive(stage.path(), &folder)?;
+            if !is_debian {
+                continue;
+            }
+            let image = folder.join(format!("{}.oci.tar", release.name()));
+            image::write_archive(&release, &stage.path().join("usr"), &image)?;
+            let package = release.make_package(stage.path(), &folder)?;
+            if is_root {
+                image_trial::run_all(&release, &image)?;
+            }
+            if is_root && architecture.is_own() {
+                run(Command::new(std::env::current_exe()?).args(["new-cluster", "--package"]).arg(package))?;
+            }
+        }
 
-        let name = format!("synod-{version}-{OS}-{ARCH}");
-        let mut tar = words(&format!("tar --owner=0 --group=0 --sort=name --transform=s/^usr/{name}/ -czf"));
-        run(tar.arg(folder.join(format!("{name}.tar.gz"))).arg("usr").current_dir(&stage))?;
-        let package = find("dpkg-deb").map(|_| make_package(stage.path(), version, &folder)).transpose()?;
         let sums = output(words("sh -c").arg("sha256sum *").current_dir(&folder))?;
         fs::write(folder.join("SHA256SUMS"), &sums)?;
         print!("{} has these files:\n{sums}", folder.display());
-        match package {
-            None => println!("There is no Debian package, because dpkg-deb is missing."),
-            Some(package) if rustix::process::geteuid().is_root() => {
-                run(Command::new(std::env::current_exe()?).args(["new-cluster", "--package"]).arg(package))?
-            }
-            Some(_) => println!("The package was not tried, because that needs root."),
+        if !is_debian {
+            println!("There is no package and no image, because they need Debian or a system like it.");
+        } else if !is_root {
+            println!("The package and the image were not tried, because that needs root.");
         }
         Ok(())
     }
 }
 
-/// Writes the program, its pages, its scripts and its manual below `prefix`.
-fn write_files(program: &Path, prefix: &Path) -> anyhow::Result<()> {
-    write(&prefix.join("bin/synod"), &fs::read(program)?, 0o755)?;
-    run(words("strip").arg(prefix.join("bin/synod")))?;
-    let pages = prefix.join("share/man/man1");
-    run(Command::new(program).arg("man").arg(&pages))?;
-    run(words("gzip -9 --no-name --recursive").arg(&pages))?;
-    for (shell, name) in COMPLETIONS {
-        write(
-            &prefix.join(name),
-            output(Command::new(program).args(["completions", shell]))?.as_bytes(),
-            0o644,
-        )?;
+impl Release {
+    /// Takes the `named` program, or builds one.
+    fn of(architecture: Architecture, named: Option<&Path>) -> anyhow::Result<Release> {
+        let program = match named {
+            Some(path) => {
+                path.canonicalize().with_context(|| format!("there is no program {}", path.display()))?
+            }
+            None => architecture.build()?,
+        };
+        let version = last_word(architecture.command(&program)?.arg("--version"))?;
+        Ok(Release { program, version, architecture })
     }
-    let documents = prefix.join("share/doc/synod");
-    manual::files()?.iter().try_for_each(|(name, content)| write(&documents.join(name), content, 0o644))?;
-    write(&documents.join("NOTICES"), notices::text()?.as_bytes(), 0o644)
+
+    /// What the names of the archive and the image begin with.
+    fn name(&self) -> String {
+        format!("synod-{}-linux-{}", self.version, self.architecture.machine())
+    }
+
+    /// Writes the program, its pages, its scripts and its manual below `prefix`.
+    fn write_files(&self, prefix: &Path) -> anyhow::Result<()> {
+        let synod = || self.architecture.command(&self.program);
+        write(&prefix.join("bin/synod"), &fs::read(&self.program)?, 0o755)?;
+        if self.architecture.is_own() {
+            // A program that was named may have symbols.
+            run(words("strip").arg(prefix.join("bin/synod")))?;
+        }
+
+        let pages = prefix.join("share/man/man1");
+        run(synod()?.arg("man").arg(&pages))?;
+        run(words("gzip -9 --no-name --recursive").arg(&pages))?;
+        for (shell, name) in COMPLETIONS {
+            let script = output(synod()?.args(["completions", shell]))?;
+            write(&prefix.join(name), script.as_bytes(), 0o644)?;
+        }
+
+        let documents = prefix.join("share/doc/synod");
+        for file in manual::files()? {
+            write(&documents.join(file.path), &file.content, 0o644)?;
+        }
+        write(&documents.join("NOTICES"), notices::text()?.as_bytes(), 0o644)?;
+        run(words("chmod -R u=rwX,go=rX").arg(prefix))
+    }
+
+    /// Packs the folder `usr` of `stage` into `folder`.
+    fn make_archive(&self, stage: &Path, folder: &Path) -> anyhow::Result<()> {
+        let name = self.name();
+        let mut tar = tar(0);
+        tar.arg(format!("--transform=s/^usr/{name}/")).args(["--create", "--gzip", "--file"]);
+        run(tar.arg(folder.join(format!("{name}.tar.gz"))).arg("usr").current_dir(stage))
+    }
+
+    /// Adds Debian's files to `stage`, and packs it into `folder`. Returns the package's path.
+    fn make_package(&self, stage: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
+        let debian = repository::root().join("deploy/debian");
+        for (name, place, mode) in DEBIAN {
+            write(&stage.join(place), &fs::read(debian.join(name))?, mode)?;
+        }
+        let architecture = self.architecture.name();
+        let control = fs::read_to_string(debian.join("control"))?
+            .replace("@VERSION@", &self.version)
+            .replace("@ARCHITECTURE@", architecture)
+            .replace("@LIBC@", &last_word(&mut words("getconf GNU_LIBC_VERSION"))?);
+        write(&stage.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
+        write(&stage.join("DEBIAN/conffiles"), b"/etc/default/synod\n", 0o644)?;
+        run(words("chmod -R u=rwX,go=rX").arg(stage))?;
+        let package = folder.join(format!("synod_{}-1_{architecture}.deb", self.version));
+        output(words("dpkg-deb --root-owner-group -Zgzip --build").arg(stage).arg(&package))?;
+        Ok(package)
+    }
 }
 
-/// Adds Debian's files to `stage`, and packs it into `folder`. Returns the package's path.
-fn make_package(stage: &Path, version: &str, folder: &Path) -> anyhow::Result<PathBuf> {
-    let debian = repository::root().join("deploy/debian");
-    for (name, place, mode) in DEBIAN {
-        write(&stage.join(place), &fs::read(debian.join(name))?, mode)?;
-    }
-    let last_word = |command: &mut Command| {
-        anyhow::Ok(output(command)?.split_whitespace().last().unwrap_or_default().to_owned())
-    };
-    let architecture = last_word(&mut words("dpkg --print-architecture"))?;
-    let control = fs::read_to_string(debian.join("control"))?
-        .replace("@VERSION@", version)
-        .replace("@ARCHITECTURE@", &architecture)
-        .replace("@LIBC@", &last_word(&mut words("getconf GNU_LIBC_VERSION"))?);
-    write(&stage.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
-    write(&stage.join("DEBIAN/conffiles"), b"/etc/default/synod\n", 0o644)?;
-    run(words("chmod -R u=rwX,go=rX").arg(stage))?;
-    let package = folder.join(format!("synod_{version}-1_{architecture}.deb"));
-    output(words("dpkg-deb --root-owner-group -Zgzip --build").arg(stage).arg(&package))?;
-    Ok(package)
+/// A command of tar that gives all files this user and group.
+fn tar(owner: u32) -> Command {
+    words(&format!("tar --numeric-owner --owner={owner} --group={owner} --sort=name"))
+}
+
+fn last_word(command: &mut Command) -> anyhow::Result<String> {
+    let printed = output(command)?;
+    Ok(printed.split_whitespace().last().context("expected a version, found no output")?.to_owned())
 }
 
 fn write(path: &Path, content: &[u8], mode: u32) -> anyhow::Result<()> {

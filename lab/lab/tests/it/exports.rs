@@ -100,7 +100,7 @@ fn perfetto_traces_are_json_with_flows_that_begin_and_lost_messages() {
     }
 }
 
-/// Checks a simplified grammar. `cargo xtask mermaid` uses mermaid's own parser.
+/// Checks a simplified grammar.
 #[test]
 fn mermaid_diagrams_are_statements_of_its_grammar() {
     let text = exported(Form::Mermaid);

@@ -2,13 +2,13 @@
 
 import { explain, get, isCancelled } from "./api.js";
 import { $, fill, h, svg } from "./dom.js";
-import { pageLink } from "./place.js";
+import { isStatic, pageLink } from "./place.js";
 import { toggleTheme } from "./theme.js";
 
 /** @typedef {{ sections: string[], flags: string[], version: string }} Site */
 
 /** @type {Record<string, string>} */
-const TITLES = { cluster: "Cluster", keys: "Keys", load: "Load", lab: "Laboratory", check: "Check" };
+const TITLES = { cluster: "Cluster", keys: "Keys", load: "Load", lab: "Laboratory", check: "Check", manual: "Manual" };
 const NOTICE_MS = 5000;
 
 const notice = h("div", { class: "toast", role: "status" });
@@ -36,6 +36,7 @@ export async function shell(current, ...tools) {
   /** @type {Site} */
   const site = await get("site");
   const pages = site.sections.flatMap((name) => (name === "keys" && site.flags.includes("load") ? [name, "load"] : name));
+  if (isStatic) pages.push("manual");
   fill(menu, pages.map((name) => h("a", { href: pageLink(name), "aria-current": name === current && "page" }, TITLES[name])));
   return site;
 }

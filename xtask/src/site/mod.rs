@@ -1,7 +1,11 @@
-//! `cargo xtask site`: writes the course and the laboratory as static files (`docs/teach/site.md`).
+//! `cargo xtask site`: writes the laboratory, the manual and the libraries' API pages as static
+//! files (`docs/teach/site.md`).
 //!
-//! They are the pages that the program serves, and `lab/site` as a WebAssembly module. Only the
-//! heads of the HTML files differ.
+//! The laboratory has the pages that the program serves, and `lab/site` as a WebAssembly module.
+//! Only the heads of the HTML files differ.
+
+mod api;
+mod manual;
 
 use std::fs;
 use std::io::Write as _;
@@ -13,11 +17,9 @@ use flate2::write::GzEncoder;
 use synod_test_cluster::command::{cargo, run};
 use synod_test_cluster::repository;
 
-use crate::compile::use_toolchain;
+use self::manual::LIBRARIES_PAGE;
+use crate::needs::{self, MDBOOK, WASM};
 
-const TARGET: &str = "wasm32-unknown-unknown";
-/// A version of Rust for which conda-forge has the standard library of the target.
-const CONDA_RUST: &str = "1.96.0";
 /// As much as the main thread of a program has. The linker's default is 1 MiB.
 const STACK_BYTES: usize = 8 << 20;
 /// The parts of `lib/web/pages` that the site needs.
@@ -35,16 +37,10 @@ const MODULE: &str = "static/module.bin";
 /// The pages load only the site's files. A static server sends no header that says so.
 const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'";
-const HOME: &str = r#"<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta http-equiv="refresh" content="0; url=lab/">
-<title>Synod</title>
-<link rel="icon" href="static/icon.svg">
-<a href="lab/">The laboratory</a>
-"#;
+/// The tags with which the text of a page begins, in the pages of mdBook and of rustdoc.
+const CONTENT_TAGS: [&str; 2] = ["<main>", r#"<section id="main-content" class="content">"#];
 
-/// Write the course and the laboratory as static files, which any web server can serve
+/// Write the course, the manual and the API pages as static files for any web server
 #[derive(clap::Args)]
 pub struct Site {
     /// A new or empty folder, or one with an earlier site
@@ -69,10 +65,25 @@ pub fn write(folder: &Path) -> anyhow::Result<()> {
         is_empty.with_context(|| format!("cannot create the folder {name}"))? || folder.join(MODULE).exists(),
         "expected an empty folder or an earlier site, found other files in {name}"
     );
+    needs::provide(&[MDBOOK, WASM])?;
+    let module_bytes = write_laboratory(folder)?;
+    copy_documents(&manual::render()?, &folder.join("manual"), "../")?;
+    copy_documents(&api::render()?, &folder.join("api"), "../")?;
+    put(&folder.join("index.html"), redirection("", "lab/").as_bytes())?;
+    let libraries = format!("manual/{LIBRARIES_PAGE}.html");
+    put(&folder.join("api/index.html"), redirection("../", &libraries).as_bytes())?;
+    println!("The site is in {name}. Its module has {:.2} MB.", module_bytes as f64 / 1e6);
+    Ok(())
+}
+
+/// Returns the size of the compressed module.
+fn write_laboratory(folder: &Path) -> anyhow::Result<usize> {
     let mut module = GzEncoder::new(Vec::new(), Compression::best());
     module.write_all(&build()?)?;
-    let (module, pages) = (module.finish()?, repository::root().join("lib/web/pages"));
+    let module = module.finish()?;
     put(&folder.join(MODULE), &module)?;
+
+    let pages = repository::root().join("lib/web/pages");
     for part in PARTS {
         copy(&pages.join(part), &folder.join("static").join(part))?;
     }
@@ -80,20 +91,57 @@ pub fn write(folder: &Path) -> anyhow::Result<()> {
         let page = fs::read_to_string(pages.join(part).join("index.html"))?;
         put(&folder.join(path).join("index.html"), placed(&page, path).as_bytes())?;
     }
-    put(&folder.join("index.html"), HOME.as_bytes())?;
-    println!("The site is in {name}. Its module has {:.2} MB.", module.len() as f64 / 1e6);
-    Ok(())
+    Ok(module.len())
 }
 
 fn build() -> anyhow::Result<Vec<u8>> {
     let folder = repository::target().join("site");
+    let target = WASM.name();
     let mut build = cargo(&format!(
-        "rustc --package synod-site --crate-type cdylib --profile site --target {TARGET} \
+        "rustc --package synod-site --crate-type cdylib --profile site --target {target} \
          -- -C link-arg=-zstack-size={STACK_BYTES}"
     ));
-    use_toolchain(&mut build, TARGET, &folder, (CONDA_RUST, &[TARGET]))?;
-    run(build.current_dir(repository::root()))?;
-    Ok(fs::read(folder.join(TARGET).join("site/synod_site.wasm"))?)
+    run(build.env("CARGO_TARGET_DIR", &folder).current_dir(repository::root()))?;
+    Ok(fs::read(folder.join(target).join("site/synod_site.wasm"))?)
+}
+
+/// A page that leads on to `path`. `root` is the way from the page to the site's root.
+fn redirection(root: &str, path: &str) -> String {
+    format!(
+        r#"<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="refresh" content="0; url={root}{path}">
+<title>Synod</title>
+<link rel="icon" href="{root}static/icon.svg">
+<a href="{root}{path}">Go on</a>
+"#
+    )
+}
+
+/// Copies the folder of mdBook or rustdoc, and gives each page links to the parts of the site.
+/// `root` is the way from the new folder to the site's root.
+fn copy_documents(from: &Path, to: &Path, root: &str) -> anyhow::Result<()> {
+    let links = format!(
+        r#"<nav aria-label="Site" style="text-align: right"><a href="{root}manual/">Manual</a> · <a href="{root}api/">API</a> · <a href="{root}lab/">Laboratory</a></nav>"#
+    );
+    for entry in from.read_dir()? {
+        let entry = entry?;
+        let source = entry.path();
+        let copy = to.join(entry.file_name());
+        if source.is_dir() {
+            copy_documents(&source, &copy, &format!("../{root}"))?;
+        } else if source.extension().is_some_and(|extension| extension == "html") {
+            let mut page = fs::read_to_string(source)?;
+            if let Some(at) = CONTENT_TAGS.iter().find_map(|tag| Some(page.find(tag)? + tag.len())) {
+                page.insert_str(at, &links);
+            }
+            put(&copy, page.as_bytes())?;
+        } else {
+            put(&copy, &fs::read(source)?)?;
+        }
+    }
+    Ok(())
 }
 
 /// A page for this path below the site's root. It asks for the module before its own scripts are

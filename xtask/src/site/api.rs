@@ -1,0 +1,27 @@
+//! The API pages of the libraries, which rustdoc writes.
+
+use std::fs;
+use std::path::PathBuf;
+
+use synod_test_cluster::command::{cargo, run};
+use synod_test_cluster::repository;
+
+use super::manual::LIBRARIES_PAGE;
+
+/// Documents the libraries that the manual lists, and returns the folder of their pages.
+pub fn render() -> anyhow::Result<PathBuf> {
+    let page = fs::read_to_string(repository::root().join(LIBRARIES_PAGE).with_extension("md"))?;
+    // The usual folder may have the pages of other crates, which the search would list.
+    let folder = repository::target().join("site/api");
+    let mut doc = cargo("doc --quiet --no-deps --lib --all-features");
+    for name in libraries_in(&page) {
+        doc.arg(format!("--package=synod-{name}"));
+    }
+    run(doc.env("CARGO_TARGET_DIR", &folder).current_dir(repository::root()))?;
+    Ok(folder.join("doc"))
+}
+
+/// The folders below `lib` with which the rows of a page's tables begin.
+pub fn libraries_in(page: &str) -> Vec<&str> {
+    page.lines().filter_map(|line| Some(line.strip_prefix("| `lib/")?.split_once("` |")?.0)).collect()
+}
