@@ -152,14 +152,14 @@ impl Proofs {
     /// The noted witness, unless it has stopped keeping up with the copy. An old copy of the
     /// primary's disks could then show it too.
     pub(crate) fn recent_witness(&self) -> Option<Revision> {
-        self.witnessed.filter(|_| self.rounds.missed < MISSED_ROUNDS_MAX)
+        if self.rounds.missed < MISSED_ROUNDS_MAX { self.witnessed } else { None }
     }
 }
 
 /// The state of a move.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MoveState {
-    /// The phase.
+    /// It decides which cluster makes the changes.
     pub phase: Phase,
     /// It rises with each new phase.
     pub epoch: u32,
@@ -297,7 +297,7 @@ pub(crate) enum Step {
     },
     /// A standby asks for its witness. This is no entry.
     AskWitness,
-    /// The same, and for the changes from a revision on, which may be compacted.
+    /// As `AskWitness`, and also for the changes from a revision on, which may be compacted.
     AskHistory(Revision),
     /// A primary releases the history after this witness.
     Lapse {
@@ -501,21 +501,31 @@ impl MoveState {
     }
 
     /// Whether a change fits the epoch and the phase, or the fence of the standby that has sent it.
-    pub(crate) fn accepts(&self, MoveChange { epoch, standby, step }: &MoveChange) -> bool {
-        use Phase::*;
-        if let Some(id) = standby {
-            let (known, fence) = (self.fences.get(id), |is_raised| Fence { epoch: *epoch, is_raised });
-            return match step {
-                Step::Fence(is_raised) => {
-                    known <= Some(&fence(*is_raised)) && self.fenced_by().is_none_or(|other| other == *id)
-                }
-                Step::TakeFence => known <= Some(&fence(true)) && self.is_fenced_by_hand(),
-                Step::Mirror { .. } | Step::Leases(_) => known == Some(&fence(true)),
-                Step::Witness { .. } => true,
-                _ => false,
-            };
+    pub(crate) fn accepts(&self, change: &MoveChange) -> bool {
+        match change.standby {
+            Some(id) => self.accepts_from_standby(id, change.epoch, &change.step),
+            None => self.accepts_own(change.epoch, &change.step),
         }
-        let (phase, is_current) = (self.phase, *epoch == self.epoch);
+    }
+
+    fn accepts_from_standby(&self, id: u32, epoch: u32, step: &Step) -> bool {
+        let known = self.fences.get(&id).copied();
+        let raised = Some(Fence { epoch, is_raised: true });
+        match *step {
+            Step::Fence(is_raised) => {
+                known <= Some(Fence { epoch, is_raised }) && self.fenced_by().is_none_or(|other| other == id)
+            }
+            Step::TakeFence => known <= raised && self.is_fenced_by_hand(),
+            Step::Mirror { .. } | Step::Leases(_) => known == raised,
+            Step::Witness { .. } => true,
+            _ => false,
+        }
+    }
+
+    fn accepts_own(&self, epoch: u32, step: &Step) -> bool {
+        use Phase::*;
+        let phase = self.phase;
+        let is_current = epoch == self.epoch;
         let fits = match step {
             Step::Begin { .. } => matches!(phase, Idle | Copying | Stale),
             Step::Base { .. } => phase == Copying,
@@ -554,20 +564,22 @@ impl MoveState {
             }
             Step::Refuse(_) => is_current && phase == phase.at_rest(),
             Step::Enter(Stale, _) | Step::Overtaken { .. } => phase.source_leads(),
-            Step::Enter(next, _) => {
-                let ordered = self.order.map(|order| order.to);
-                is_current
-                    && match (phase, *next) {
-                        (Copying, Following) => self.next_page.is_none(),
-                        (Following, Switching) => ordered == Some(Leading),
-                        (Leading, Returning) => ordered == Some(Following),
-                        (Leading, Finished) => ordered == Some(Finished),
-                        (Switching | Returning, Following | Leading) | (Leading, Leading) => true,
-                        _ => false,
-                    }
-            }
+            Step::Enter(next, _) => is_current && self.may_enter(*next),
         };
-        fits && *epoch >= self.stage
+        fits && epoch >= self.stage
+    }
+
+    fn may_enter(&self, next: Phase) -> bool {
+        use Phase::*;
+        let ordered = self.order.map(|order| order.to);
+        match (self.phase, next) {
+            (Copying, Following) => self.next_page.is_none(),
+            (Following, Switching) => ordered == Some(Leading),
+            (Leading, Returning) => ordered == Some(Following),
+            (Leading, Finished) => ordered == Some(Finished),
+            (Switching | Returning, Following | Leading) | (Leading, Leading) => true,
+            _ => false,
+        }
     }
 
     /// Begins to lead without the other cluster. The store had `revision` before its skip.
@@ -576,12 +588,13 @@ impl MoveState {
         let revision = self.saved_revision().unwrap_or(revision);
         self.next_page = None;
         self.proofs.saved = None;
-        match self.fenced_by().filter(|_| !self.phase.is_under_way()) {
-            Some(id) => {
-                self.fences.insert(id, Fence::OVERRULED);
-                self.complete = None;
-            }
-            None => self.enter(Phase::Leading, revision, ""),
+        if !self.phase.is_under_way()
+            && let Some(id) = self.fenced_by()
+        {
+            self.fences.insert(id, Fence::OVERRULED);
+            self.complete = None;
+        } else {
+            self.enter(Phase::Leading, revision, "");
         }
         self.forced_at = Some(revision);
         self.equal = None;
@@ -592,16 +605,21 @@ impl MoveState {
         let before = std::mem::replace(&mut self.phase, phase);
         self.epoch += 1;
         if before.is_under_way() && before.source_leads() != phase.source_leads() {
-            (self.handovers, self.handed_over_at) = (self.handovers + 1, revision);
+            self.handovers += 1;
+            self.handed_over_at = revision;
             self.forced_at = None;
         }
         if before.at_rest() != phase.at_rest() || phase == Phase::Copying {
-            (self.stage, self.order, self.refusal) = (self.epoch, None, reason.to_owned());
+            self.stage = self.epoch;
+            self.order = None;
+            self.refusal = reason.to_owned();
             self.notes.clear();
         }
         if phase.passes_reads_on() {
             self.equal = None;
-            self.notes.extend((!reason.is_empty()).then(|| ("cause".to_owned(), reason.to_owned())));
+            if !reason.is_empty() {
+                self.notes.insert("cause".to_owned(), reason.to_owned());
+            }
         }
     }
 }

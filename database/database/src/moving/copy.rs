@@ -26,6 +26,8 @@ use crate::move_state::{Phase, Step, UNKNOWN_TTL};
 const TOPIC: &str = "copy";
 /// The units of time between two watches of a stale copy. For each, etcd reads all later revisions.
 const WATCH_UNITS: u32 = 60;
+/// The most units of time of one attempt that count towards the rest after it.
+const ATTEMPT_UNITS_MAX: u32 = 60;
 
 /// What a leader keeps from one attempt to the next.
 struct Attempts {
@@ -47,19 +49,24 @@ struct Origin {
 
 /// Runs until it is dropped.
 pub(super) async fn run(host: &impl Host) {
-    let (unit, leader) = (host.config().unit, || Leader { host, stage: host.progress().state.stage });
+    let unit = host.config().unit;
+    let leader = || Leader { host, stage: host.progress().state.stage };
+
     let copy = async {
         let mut attempts = Attempts { id: host.entropy() as u32, watched_at: None };
         loop {
-            let (mut leader, began) = (leader(), host.now());
+            let mut leader = leader();
+            let began = host.now();
             // The time of the first attempt includes the wait for the other members.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
             let result = leader.copy(&mut attempts).await;
+
             // In other phases, a lasting failure makes the copy stale.
             let is_lasting =
                 result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
             let factor = if is_lasting && is_repeated && leader.stage == 0 { LONG_REST_FACTOR } else { 1 };
-            let rest = (host.now().since(began).min(unit * 60) * factor).max(unit);
+            let took = host.now().since(began).min(unit * ATTEMPT_UNITS_MAX);
+            let rest = (took * factor).max(unit);
             leader.report(TOPIC, result).await;
             host.sleep(rest).await;
         }
@@ -76,7 +83,8 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             host.until(|it| it.state.phase != Phase::Idle).await;
             let leader = leader();
-            leader.report("users", leader.sparingly("users", leader.follow_users(false)).await).await;
+            let result = leader.sparingly("users", leader.follow_users(false)).await;
+            leader.report("users", result).await;
             host.sleep(unit).await;
         }
     };
@@ -101,13 +109,16 @@ async fn record_watch(
     last: &mut Vec<KeyChange>,
     spool: &impl Spool,
 ) -> Result<(), MoveError> {
-    let mut watch = host.source().watch(last.first().map_or(first, |it| it.kv.mod_revision)).await?;
+    let from = last.first().map_or(first, |change| change.kv.mod_revision);
+    let mut watch = host.source().watch(from).await?;
     let mut is_unchecked = !last.is_empty();
     while !host.is_disk_full() {
         let mut changes = watch.next().await?;
         fill_batch(&mut changes, &mut watch)?;
-        if std::mem::take(&mut is_unchecked) {
-            if by_revision(&changes).first() != Some(&&last[..]) {
+        if is_unchecked {
+            is_unchecked = false;
+            let repeats_last = by_revision(&changes).first() == Some(&&last[..]);
+            if !repeats_last {
                 break;
             }
             changes.drain(..last.len());
@@ -125,10 +136,14 @@ impl<H: Host> Leader<'_, H> {
         if !self.progress()?.state.has_fallen_behind() {
             self.copy_snapshot_and_spool(attempts).await?;
         }
+
         let unit = self.host.config().unit;
         let feed = self.repeat("feed", unit / 10, || self.feed());
         let end = self.repeat(TOPIC, unit / 10, || self.end_copy_if_close());
-        race(async { drop(self.host.until(|it| it.state.stage != self.stage).await) }, race(feed, end)).await;
+        let next_stage = async {
+            self.host.until(|it| it.state.stage != self.stage).await;
+        };
+        race(next_stage, race(feed, end)).await;
         Ok(())
     }
 
@@ -138,10 +153,8 @@ impl<H: Host> Leader<'_, H> {
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
             // No feed would notice a restore, and the compaction would then cost the last copy.
             self.source_revision().await?;
-            if attempts
-                .watched_at
-                .is_none_or(|at| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS)
-            {
+            let is_long_ago = |at: Mono| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS;
+            if attempts.watched_at.is_none_or(is_long_ago) {
                 self.look_for_other_history().await?;
                 attempts.watched_at = Some(self.host.now());
             }
@@ -156,6 +169,7 @@ impl<H: Host> Leader<'_, H> {
             let text = "this cluster has keys, users or shards of its own; start it with empty directories";
             return Err(MoveError::Obstacle(text.to_owned()));
         }
+
         self.check_copy_is_spare().await?;
         // If this fails, the source is spared a snapshot.
         self.save_copy().await?;
@@ -163,6 +177,7 @@ impl<H: Host> Leader<'_, H> {
         // This waits until all members can read the entries of a move.
         let text = "the leader is downloading a snapshot".to_owned();
         self.commit(&[Step::Note { topic: TOPIC.to_owned(), text }]).await?;
+
         let spool = self.host.spool()?;
         let revision = self.source_revision().await?;
         let recording = record(self.host, revision, &spool);
@@ -196,26 +211,35 @@ impl<H: Host> Leader<'_, H> {
         let mut snapshot = self.source().snapshot().await?;
         // The source may have been replaced meanwhile.
         self.check_copy_is_spare().await?;
-        let (own, compacted) = (self.progress()?, snapshot.compacted);
+        let own = self.progress()?;
+        let compacted = snapshot.compacted;
         if own.state.phase == Phase::Stale {
             self.check_not_bumped(compacted)?;
         }
-        if own.state.phase != Phase::Copying || own.state.next_page.is_some() || compacted > own.revision {
-            let Origin { id, is_standby, status: SourceStatus { cluster_id, term, .. }, witness } = origin;
+
+        let can_go_on =
+            own.state.phase == Phase::Copying && own.state.next_page.is_none() && compacted <= own.revision;
+        if !can_go_on {
+            let Origin { id, is_standby, status, witness } = origin;
+            let SourceStatus { cluster_id, term, .. } = status;
             if own.state.is_standby && own.state.phase == Phase::Copying && own.state.is_whole() {
                 // Only a stale copy stands still, so that it can be saved.
                 self.commit(&[Step::Overtaken { compacted }]).await?;
                 self.stage += 1;
             }
             self.save_copy().await?;
+
             let users = std::mem::take(&mut snapshot.users);
             self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
             self.stage += 1;
             if witness.is_some() {
                 self.note_witness(witness).await;
             }
+
             // Those of etcd are asked for one by one, in case that an id is used again meanwhile.
-            snapshot.leases.retain(|_, _| is_standby);
+            if !is_standby {
+                snapshot.leases.clear();
+            }
             self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
         }
         self.import(snapshot).await
@@ -254,7 +278,8 @@ impl<H: Host> Leader<'_, H> {
         let mut watch = self.source().watch(revision).await?;
         let is_ended =
             watch.next().map(|next| matches!(next, Err(MoveError::Store(StoreError::Compacted { .. }))));
-        Ok(race(is_ended, self.host.sleep(self.host.config().unit).map(|()| false)).await)
+        let stays_open = self.host.sleep(self.host.config().unit).map(|()| false);
+        Ok(race(is_ended, stays_open).await)
     }
 
     fn has_own_data(&self) -> Result<bool, MoveError> {
@@ -262,8 +287,11 @@ impl<H: Host> Leader<'_, H> {
         Ok(view.revision() > 1 || auth_of(&view)?.users().next().is_some() || held_keys_of(&view)?.is_some())
     }
 
+    /// Sends a snapshot through the log: the base up to its compacted revision, and then each later
+    /// revision that the copy lacks.
     async fn import(&self, mut snapshot: Snapshot<<H::Source as Source>::History>) -> Result<(), MoveError> {
-        let (mut next_page, mut bytes) = (self.progress()?.state.next_page, 0);
+        let mut next_page = self.progress()?.state.next_page;
+        let mut bytes = 0;
         let mut noted_at = self.host.now();
         let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
         // A copy that goes on from an earlier snapshot must find its last revision in this one.
@@ -271,28 +299,38 @@ impl<H: Host> Leader<'_, H> {
         let mut overlap = Vec::new();
         loop {
             let changes = snapshot.history.next().await?;
-            let is_overlap = |it: &&KeyChange| Some(it.kv.mod_revision) == unchecked && !it.kv.key.is_empty();
-            overlap.extend(changes.iter().filter(is_overlap).cloned());
-            let has_passed = |own: &mut Revision| changes.last().is_none_or(|it| it.kv.mod_revision > *own);
-            if let Some(own) = unchecked.take_if(has_passed) {
-                self.check_overlap(own, &overlap)?;
+            if let Some(own) = unchecked {
+                let is_overlap = |it: &&KeyChange| it.kv.mod_revision == own && !it.kv.key.is_empty();
+                overlap.extend(changes.iter().filter(is_overlap).cloned());
+                let has_passed = changes.last().is_none_or(|change| change.kv.mod_revision > own);
+                if has_passed {
+                    unchecked = None;
+                    self.check_overlap(own, &overlap)?;
+                }
             }
-            let (base, later) =
-                changes.split_at(changes.partition_point(|it| it.kv.mod_revision <= snapshot.compacted));
-            if let Some(page) = next_page.filter(|_| !base.is_empty()) {
+
+            let base_length = changes.partition_point(|change| change.kv.mod_revision <= snapshot.compacted);
+            let (base, later) = changes.split_at(base_length);
+            if !base.is_empty()
+                && let Some(page) = next_page
+            {
                 self.add_base(page, base.to_vec(), &mut leases).await?;
                 next_page = Some(page + 1);
             }
-            if let Some(page) = next_page.take_if(|_| base.is_empty() || !later.is_empty()) {
+            let has_base_ended = base.is_empty() || !later.is_empty();
+            if has_base_ended && let Some(page) = next_page {
+                next_page = None;
                 self.commit(&[Step::Base { page, changes: Vec::new() }]).await?;
             }
             if changes.is_empty() {
                 return Ok(());
             }
             self.mirror(later).await?;
+
             bytes += bytes_of(&changes) as u64;
             if self.host.now().since(noted_at) >= self.host.config().unit * 2 {
-                let [done, all] = [bytes, snapshot.bytes].map(|bytes| bytes / 1_000_000);
+                let done = bytes / 1_000_000;
+                let all = snapshot.bytes / 1_000_000;
                 self.note(TOPIC, format!("{done} MB are copied from a snapshot of {all} MB")).await;
                 noted_at = self.host.now();
             }
@@ -307,8 +345,13 @@ impl<H: Host> Leader<'_, H> {
         changes: Vec<KeyChange>,
         known: &mut BTreeSet<LeaseId>,
     ) -> Result<(), MoveError> {
-        let named = changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0 && known.insert(*id));
-        let mut steps = lease_steps(&BTreeMap::new(), &named.map(|id| (id, UNKNOWN_TTL)).collect());
+        let mut unknown = BTreeMap::new();
+        for id in changes.iter().map(|change| change.kv.lease) {
+            if id != 0 && known.insert(id) {
+                unknown.insert(id, UNKNOWN_TTL);
+            }
+        }
+        let mut steps = lease_steps(&BTreeMap::new(), &unknown);
         steps.push(Step::Base { page, changes });
         self.commit(&steps).await
     }

@@ -16,6 +16,8 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 /// A silent watch gets one more unit of time for so many revisions that it is behind, because etcd
 /// reads all of them before it sends the first.
 const REVISIONS_PER_UNIT: Revision = 10_000;
+/// The most units of time that it gets for being behind.
+const BEHIND_UNITS_MAX: Revision = 600;
 /// Each watch that sends nothing doubles the time of the next one, up to this factor. The source
 /// may only be slow, and would begin its work again for every new watch.
 const PATIENCE_MAX: u32 = 32;
@@ -80,9 +82,8 @@ impl<H: Host> Leader<'_, H> {
             return Ok(());
         }
         let count = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
-        let count =
-            Operation::Txn(TxnRequest { success: vec![RequestOp::Range(count)], ..TxnRequest::default() });
-        let Err(error) = self.source().execute(&count).await else { return Ok(()) };
+        let txn = TxnRequest { success: vec![RequestOp::Range(count)], ..TxnRequest::default() };
+        let Err(error) = self.source().execute(&Operation::Txn(txn)).await else { return Ok(()) };
         let text = format!(
             "the primary's history has a break, and it cannot count its keys: {error}. This standby stays at \
              revision {}, and may have the last copy of lost keys. Read them here with --consistency s, or stop \
@@ -121,13 +122,15 @@ impl<H: Host> Leader<'_, H> {
     ) -> Result<Stalled, MoveError> {
         let mut watch = self.source().watch(first).await?;
         self.check_witness().await?;
+
         // A watch that is refused at once must not take back the note of that.
-        let first_changes =
-            race(watch.next().map(Some), self.host.sleep(self.host.config().unit / 10).map(|()| None));
-        let mut first_changes = first_changes.await.transpose()?;
+        let at_once = watch.next().map(Some);
+        let moment = self.host.sleep(self.host.config().unit / 10).map(|()| None);
+        let mut first_changes = race(at_once, moment).await.transpose()?;
         if patience == 1 {
             self.note("feed", String::new()).await;
         }
+
         loop {
             let next = match first_changes.take() {
                 Some(changes) => Ok(changes),
@@ -138,12 +141,13 @@ impl<H: Host> Leader<'_, H> {
                 Err(stalled) => return Ok(stalled),
             };
             fill_batch(&mut changes, &mut watch)?;
-            let is_first = std::mem::take(&mut is_unchecked);
-            if is_first {
+
+            if is_unchecked {
                 self.check_overlap(first, &changes)?;
             }
             self.mirror(&changes).await?;
-            if is_first {
+            if is_unchecked {
+                is_unchecked = false;
                 self.note(HISTORY_TOPIC, String::new()).await;
             }
             if self.progress()?.revision > first {
@@ -177,7 +181,7 @@ impl<H: Host> Leader<'_, H> {
             match self.source_revision().await.map(|found| found - self.host.progress().revision) {
                 Ok(..=0) => self.note("feed", String::new()).await,
                 Ok(behind) => {
-                    let units = 2 * patience + (behind / REVISIONS_PER_UNIT).min(600) as u32;
+                    let units = 2 * patience + (behind / REVISIONS_PER_UNIT).min(BEHIND_UNITS_MAX) as u32;
                     self.host.sleep(unit * units).await;
                     return MoveError::Unavailable(format!(
                         "{} has new revisions, and its watch sends none",
@@ -201,7 +205,10 @@ impl<H: Host> Leader<'_, H> {
                 MoveError::Diverged(text)
             });
         }
-        let (mut last, mut steps, mut bytes) = (self.progress()?.revision, Vec::new(), 0);
+
+        let mut last = self.progress()?.revision;
+        let mut steps = Vec::new();
+        let mut bytes = 0;
         for changes in by_revision(changes) {
             let revision = changes[0].kv.mod_revision;
             if revision <= last {
@@ -212,11 +219,13 @@ impl<H: Host> Leader<'_, H> {
             }
             if is_large(changes) || steps.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
                 self.commit(&steps).await?;
-                (steps, bytes) = (Vec::new(), 0);
+                steps = Vec::new();
+                bytes = 0;
             }
-            let view = is_large(changes).then(|| self.host.view()).transpose()?;
+            let view = if is_large(changes) { Some(self.host.view()?) } else { None };
             steps.push(mirror_step(changes, view.as_deref()));
-            (last, bytes) = (revision, bytes + bytes_of(changes));
+            last = revision;
+            bytes += bytes_of(changes);
         }
         self.commit(&steps).await
     }

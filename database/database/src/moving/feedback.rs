@@ -27,7 +27,7 @@ use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
 
 /// The most changes that are on their way, apart from the rest of the last revision.
 const WINDOW_MAX: usize = 128;
-/// The same for a primary, which proposes them all at once.
+/// The changes that a primary gets in one exchange. It proposes them all at once.
 const PRIMARY_WINDOW: usize = 2_048;
 /// A revision with more bytes may be close to etcd's limit, which is 1.5 MiB by default.
 const LARGE_BYTES_MIN: usize = 1 << 20;
@@ -39,15 +39,19 @@ const TOO_LARGE: [&str; 2] = ["request is too large", "message larger than max"]
 /// What is known of the source. Any failure ends it, because a request may still be on its way.
 pub(super) struct Feedback<'l, H> {
     leader: &'l Leader<'l, H>,
+    /// The newest revision that the source has confirmed.
     pub revision: Revision,
     /// The last change of that revision, if it has one.
     last: Option<KeyChange>,
+    /// The compaction that the source is known to have; 0 at first.
     compacted: Revision,
     /// The leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
+    /// When the source was last given this cluster's leases.
     leases_set_at: Mono,
     /// How long etcd has needed to renew all leases.
     pub renewal_time: Duration,
+    /// The changes that are read for the next request. For etcd it follows what was last confirmed.
     window: usize,
     /// The epoch of the fence under which a primary is fed; `None` for etcd.
     fenced_in: Option<u32>,
@@ -71,7 +75,9 @@ impl<H: Host> Leader<'_, H> {
         from: Revision,
         events_max: usize,
     ) -> Result<Vec<KeyChange>, MoveError> {
-        if from >= view.compacted() || self.way_back_held_from(view)?.is_none_or(|held| from < held) {
+        let is_read_from_hold =
+            from < view.compacted() && self.way_back_held_from(view)?.is_some_and(|held| held <= from);
+        if !is_read_from_hold {
             return history(view, from, events_max);
         }
         let bytes_max = (events_max * KEPT_CHANGE_BYTES).min(kept_history::PAGE_BYTES);
@@ -87,9 +93,12 @@ impl<H: Host> Leader<'_, H> {
 
     /// If the source ended a lease by itself, it would use the revision of another change.
     pub async fn renew_leases_for_ever(&self) -> Result<(), MoveError> {
-        let (mut due, unit) = (BTreeMap::new(), self.host.config().unit);
+        let unit = self.host.config().unit;
+        // The time of the next renewal, for each lease that needs none now.
+        let mut due = BTreeMap::new();
         loop {
-            let (ids, now) = (self.source().leases().await?, self.host.now());
+            let ids = self.source().leases().await?;
+            let now = self.host.now();
             due.retain(|id, at| *at > now && ids.contains(id));
             let ids = ids.into_iter().filter(|id| !due.contains_key(id)).collect();
             for (id, ttl) in self.renew(ids).await? {
@@ -102,11 +111,14 @@ impl<H: Host> Leader<'_, H> {
 }
 
 impl<'l, H: Host> Feedback<'l, H> {
+    /// Finds out what the source has, after the requests of an earlier feed have settled.
     pub async fn begin(leader: &'l Leader<'l, H>) -> Result<Self, MoveError> {
-        let (host, source) = (leader.host, leader.source());
+        let host = leader.host;
+        let source = leader.source();
         if !leader.is_standby() {
             host.sleep(host.config().quiet_time()).await;
         }
+
         let status = source.status().await?;
         let own = leader.progress()?;
         if status.cluster_id != own.state.cluster_id {
@@ -115,19 +127,19 @@ impl<'l, H: Host> Feedback<'l, H> {
             // is checked under the fence.
             let may_be_kin = own.state.may_have_unfenced_primary()
                 && (own.compacted..=own.revision).contains(&status.revision);
-            let cluster_id = match may_be_kin {
-                true => status.cluster_id,
-                false => leader.sparingly("way back", leader.prove_equality()).await?.cluster_id,
-            };
-            if may_be_kin {
+            let cluster_id = if may_be_kin {
                 leader.commit(&[Step::Unequal]).await?;
-            }
+                status.cluster_id
+            } else {
+                leader.sparingly("way back", leader.prove_equality()).await?.cluster_id
+            };
             let term = status.term;
             if propose(host, leader.stage, &[Step::Replace { cluster_id, term }]).await.is_err() {
                 // A member of 0.1.4 knows only this step, which keeps the higher term.
                 leader.commit(&[Step::Identify { cluster_id, term }]).await?;
             }
         }
+
         let state = leader.progress()?.state;
         let fenced_in = state.is_standby.then_some(state.epoch);
         let (revision, leases) = if let Some(epoch) = fenced_in {
@@ -141,6 +153,7 @@ impl<'l, H: Host> Feedback<'l, H> {
             let leases = leader.renew_all().await?;
             (source.revision().await?, leases)
         };
+
         // All that was read is now older than the own state, also if this member no longer leads.
         host.read_index().await?;
         if revision > leader.progress()?.revision {
@@ -152,25 +165,26 @@ impl<'l, H: Host> Feedback<'l, H> {
         let last = leader.changes_for_source(&*host.view()?, revision, 1)?.pop();
         let last = last.filter(|it| it.kv.mod_revision == revision);
         leader.hold_way_back(revision).await?;
-        let (leases_set_at, window) = (host.now(), if state.is_standby { PRIMARY_WINDOW } else { 1 });
-        let renewal_time = Duration::ZERO;
+
         Ok(Feedback {
             leader,
             revision,
             last,
             compacted: 0,
             leases,
-            leases_set_at,
-            renewal_time,
-            window,
+            leases_set_at: host.now(),
+            renewal_time: Duration::ZERO,
+            window: if state.is_standby { PRIMARY_WINDOW } else { 1 },
             fenced_in,
         })
     }
 
     /// Feeds the source until `work` has ended, and leaves no request on its way.
     pub async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, MoveError> {
-        let (host, mut work) = (self.leader.host, pin!(maybe_done(work)));
+        let host = self.leader.host;
+        let mut work = pin!(maybe_done(work));
         loop {
+            // The work goes on during a round, but its end must not cut the round short.
             let beside = async {
                 work.as_mut().await;
                 pending().await
@@ -185,8 +199,11 @@ impl<'l, H: Host> Feedback<'l, H> {
             };
             race(round, beside).await?;
             self.leader.note("way back", String::new()).await;
+
             let fed = self.revision;
-            let news = async { drop(host.until(|it| it.revision > fed).await) };
+            let news = async {
+                host.until(|it| it.revision > fed).await;
+            };
             race(work.as_mut(), race(news, host.sleep(host.config().unit / 4))).await;
             if let Some(result) = work.as_mut().take_output() {
                 return Ok(result);
@@ -213,6 +230,7 @@ impl<'l, H: Host> Feedback<'l, H> {
                 self.send(&view, &changes).await?;
             }
         }
+
         if let Some(epoch) = self.fenced_in {
             return if with_leases { self.settle_primary(epoch, &view).await } else { Ok(()) };
         }
@@ -235,8 +253,12 @@ impl<'l, H: Host> Feedback<'l, H> {
     /// Gives a primary all that it lacks, after this cluster has stopped its changes in `epoch`.
     pub async fn complete_primary(&mut self, epoch: u32) -> Result<(), MoveError> {
         let primary = self.leader.exchange(epoch, &[Step::Fence(true)], true).await?;
-        (self.leases, self.compacted, self.fenced_in) = (primary.leases, primary.compacted, Some(epoch));
-        let (own, leases) = (self.leader.progress()?, self.leader.own_leases()?);
+        self.leases = primary.leases;
+        self.compacted = primary.compacted;
+        self.fenced_in = Some(epoch);
+
+        let own = self.leader.progress()?;
+        let leases = self.leader.own_leases()?;
         // The last revisions may name leases that have ended since, so one round may not do.
         while self.revision < own.revision || self.compacted < own.compacted || self.leases != leases {
             self.round(true).await?;
@@ -246,16 +268,19 @@ impl<'l, H: Host> Feedback<'l, H> {
 
     /// Gives a primary that has the keys of a view its compaction and its leases.
     async fn settle_primary(&mut self, epoch: u32, view: &View<H::Reader>) -> Result<(), MoveError> {
-        let (revision, mut steps) = (view.compacted(), Vec::new());
+        let revision = view.compacted();
+        let mut steps = Vec::new();
         if revision > self.compacted {
             steps.push(Step::Mirror { revision, operation: Operation::Compact { revision } });
         }
         steps.extend(lease_steps(&self.leases, &view.leases()?.into_iter().collect()));
+
         let primary = self.leader.exchange(epoch, &steps, true).await?;
         if primary.fence != Some(Fence { epoch, is_raised: true }) {
             return Err(MoveError::Unavailable("the primary has lost its fence".to_owned()));
         }
-        (self.leases, self.compacted) = (primary.leases, primary.compacted);
+        self.leases = primary.leases;
+        self.compacted = primary.compacted;
         self.leases_set_at = self.leader.host.now();
         Ok(())
     }
@@ -266,15 +291,19 @@ impl<'l, H: Host> Feedback<'l, H> {
         if is_large_deletion(revisions[0]) && self.revoke_if_equal(revisions[0]).await? {
             return Ok(());
         }
+
         // The next one has to come first in a window of its own.
         let later = revisions[1..].iter().take_while(|changes| !may_be_too_large(changes));
-        let changes = &changes[..revisions[0].len() + later.map(|changes| changes.len()).sum::<usize>()];
+        let later_count: usize = later.map(|changes| changes.len()).sum();
+        let changes = &changes[..revisions[0].len() + later_count];
+
         let mut leases = BTreeMap::new();
         for id in changes.iter().map(|change| change.kv.lease).filter(|id| *id != 0) {
             let ttl = view.lease_ttl_seconds(id)?.or(self.leases.get(&id).copied());
             leases.insert(id, ttl.unwrap_or(GUESSED_TTL));
         }
         self.grant(leases).await?;
+
         let window = Window::new(view, self.last.as_ref(), changes);
         self.check_stage().await?;
         let results = self.leader.source().execute_in_order(&window.operations).await;
@@ -283,10 +312,12 @@ impl<'l, H: Host> Feedback<'l, H> {
         {
             return self.send_unguarded(view, revisions[0]).await;
         }
+
         let last = window.confirmed(results)?.clone();
         let confirmed = changes.partition_point(|it| it.kv.mod_revision <= last.kv.mod_revision);
         self.window = ((confirmed + 1) * 2).min(WINDOW_MAX);
-        (self.revision, self.last) = (last.kv.mod_revision, Some(last));
+        self.revision = last.kv.mod_revision;
+        self.last = Some(last);
         Ok(())
     }
 
@@ -324,11 +355,14 @@ impl<'l, H: Host> Feedback<'l, H> {
         let Some(id) = response.kvs.first().map(|kv| kv.lease).filter(|id| *id != 0) else {
             return Ok(false);
         };
+
         let (_, mut keys) = source.lease(id).await?.unwrap_or_default();
         keys.sort_unstable();
-        if found.revision != self.revision || !keys.iter().eq(deletions.iter().map(|change| &change.kv.key)) {
+        let has_these_keys = keys.iter().eq(deletions.iter().map(|change| &change.kv.key));
+        if found.revision != self.revision || !has_these_keys {
             return Ok(false);
         }
+
         self.check_stage().await?;
         let made = source.execute(&Operation::LeaseRevoke { id }).await?.revision;
         if made != self.revision + 1 {
@@ -346,9 +380,11 @@ impl<'l, H: Host> Feedback<'l, H> {
         let mut grants = Vec::new();
         for (id, ttl_seconds) in leases {
             if let Some(theirs) = self.leases.get(&id) {
-                if *theirs >= ttl_seconds
-                    || self.leader.source().lease(id).await?.is_some_and(|(_, keys)| !keys.is_empty())
-                {
+                if *theirs >= ttl_seconds {
+                    continue;
+                }
+                let shorter = self.leader.source().lease(id).await?;
+                if shorter.is_some_and(|(_, keys)| !keys.is_empty()) {
                     continue;
                 }
                 self.execute_all(vec![Operation::LeaseRevoke { id }]).await?;
@@ -408,14 +444,12 @@ pub(super) fn history<S: Reader>(
     if from < view.compacted() {
         return Err(compacted(from));
     }
-    let page = view.history(
-        &KeyRange::all(),
-        from,
-        false,
-        HistoryLimits { events_max, ..HistoryLimits::default() },
-    )?;
-    let changes = page.events.into_iter();
-    Ok(changes
-        .map(|it| KeyChange { kv: it.kv, sub_revision: 0, deleted: it.kind == EventKind::Delete })
-        .collect())
+    let limits = HistoryLimits { events_max, ..HistoryLimits::default() };
+    let page = view.history(&KeyRange::all(), from, false, limits)?;
+    let changes = page.events.into_iter().map(|event| KeyChange {
+        kv: event.kv,
+        sub_revision: 0,
+        deleted: event.kind == EventKind::Delete,
+    });
+    Ok(changes.collect())
 }

@@ -34,8 +34,9 @@ pub enum IdOrigin {
     Member,
 }
 
-pub(super) fn limit(host: &impl Host) -> (&'static str, Duration) {
-    ("the request", host.config().unit * REQUEST_UNITS)
+/// The time after which a client's request fails.
+pub(super) fn request_limit(host: &impl Host) -> Duration {
+    host.config().unit * REQUEST_UNITS
 }
 
 /// Waits for a phase in which one of the clusters serves.
@@ -48,7 +49,9 @@ async fn serving(host: &impl Host) -> Result<Progress, MoveError> {
 async fn check_standby(host: &impl Host) -> Result<(), MoveError> {
     // Without a majority it is refused all the same.
     race(host.read_index().map(drop), host.sleep(host.config().unit)).await;
-    if host.until(|it| it.state.phase != Phase::Switching).await.state.phase.source_leads() {
+
+    let settled = host.until(|it| it.state.phase != Phase::Switching).await;
+    if settled.state.phase.source_leads() {
         return Err(MoveError::Obstacle(STANDBY.to_owned()));
     }
     Ok(())
@@ -112,7 +115,7 @@ pub async fn change(
             }
         }
     };
-    within(host, limit(host), attempts).await
+    within(host, "the request", request_limit(host), attempts).await
 }
 
 /// Delays a compaction for a while, if it would remove history that the other cluster still needs.
@@ -120,7 +123,8 @@ async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
     let fed = async {
         if state.phase.source_leads() {
             let newest = host.source().revision().await.unwrap_or_default();
-            return drop(reach(host, state, revision.min(newest)).await);
+            reach(host, state, revision.min(newest)).await;
+            return;
         }
         let revision = revision.min(host.progress().revision);
         let is_fed = state.phase == Phase::Leading && state.equal.is_some();
@@ -159,6 +163,7 @@ async fn pass_on(
         return Err(MoveError::Outdated);
     }
     permit()?;
+
     let result = match host.source().execute(operation).await {
         Err(error) if error.is_transient() || error == MoveError::Fenced => return Err(error),
         result => result,
@@ -179,6 +184,7 @@ async fn pass_on(
             return result;
         }
     }
+
     host.read_index().await?;
     if let Ok(executed) = &result {
         repeat_here(host, &sent, operation, origin, executed).await?;
@@ -189,6 +195,17 @@ async fn pass_on(
         return result;
     }
     let executed = result.map_err(|_| MoveError::Outdated)?;
+    judge_late_answer(host, &sent, operation, executed)
+}
+
+/// Decides about a change that the source has made, if there has been a handover since the request
+/// was `sent`. It counts only if this cluster has taken it over.
+fn judge_late_answer(
+    host: &impl Host,
+    sent: &MoveState,
+    operation: &Operation,
+    executed: Executed,
+) -> Result<Executed, MoveError> {
     let view = host.view()?;
     let state = MoveState::of(&view)?;
     let is_kept = match (operation, &executed.outcome) {
@@ -200,6 +217,7 @@ async fn pass_on(
         (Operation::Compact { revision }, _) => view.compacted() >= *revision,
         (_, outcome) => has_made_revision(outcome),
     };
+
     let is_next = state.handovers == sent.handovers + 1;
     if is_next && is_kept && executed.revision <= state.handed_over_at {
         Ok(executed)
@@ -239,8 +257,11 @@ async fn repeat_here(
 ) -> Result<(), MoveError> {
     loop {
         let state = reach(host, sent, executed.revision).await.state;
+        if state.handovers != sent.handovers || state.phase.passes_reads_on() {
+            return Ok(());
+        }
+
         let step = match (operation, &executed.outcome) {
-            _ if state.handovers != sent.handovers || state.phase.passes_reads_on() => return Ok(()),
             (_, &Outcome::LeaseGrant { id, ttl_seconds }) => match origin {
                 IdOrigin::Client => Step::NamedGrant { id, ttl_seconds },
                 IdOrigin::Member => Step::Leases(vec![(id, Some(ttl_seconds))]),
@@ -254,6 +275,7 @@ async fn repeat_here(
             (&Operation::Compact { revision }, _) => Step::Mirror { revision, operation: operation.clone() },
             _ => return Ok(()),
         };
+
         // A switch sets the leases itself.
         if state.phase == Phase::Following {
             match propose(host, state.epoch, &[step]).await {
@@ -279,11 +301,11 @@ where
         host.read_index().await?;
         loop {
             let own = serving(host).await?;
-            let (epoch, source_leads) = (own.state.epoch, own.state.phase.source_leads());
+            let epoch = own.state.epoch;
+            let source_leads = own.state.phase.source_leads();
             let answer = async { if source_leads { at_source(own).await } else { Ok(here().await) } };
-            match race(host.until(|it| it.state.epoch != epoch).map(|_| Err(MoveError::Outdated)), answer)
-                .await
-            {
+            let new_epoch = host.until(|it| it.state.epoch != epoch).map(|_| Err(MoveError::Outdated));
+            match race(new_epoch, answer).await {
                 Err(error)
                     if error.is_transient() || matches!(error, MoveError::Outdated | MoveError::Fenced) =>
                 {
@@ -293,7 +315,7 @@ where
             }
         }
     };
-    within(host, limit(host), attempts).await
+    within(host, "the request", request_limit(host), attempts).await
 }
 
 /// Prepares a linearizable read. With `None` the caller reads its own store, unless the phase in
@@ -304,7 +326,9 @@ where
 {
     let at_source = &at_source;
     let follow = |own: Progress| async move {
-        if let Some(reason) = own.state.parting().filter(|_| own.state.is_standby) {
+        if own.state.is_standby
+            && let Some(reason) = own.state.parting()
+        {
             return Err(MoveError::Parted(reason.to_owned()));
         }
         if own.state.phase.passes_reads_on() {
@@ -333,7 +357,10 @@ pub async fn await_users(host: &impl Host) -> Result<(), MoveError> {
         {
             let has_users = |state: &MoveState| state.users_revision.max(1) >= found.revision;
             let state = host.until(|it| has_users(&it.state) || it.state.parting().is_some()).await.state;
-            if let Some(reason) = state.parting().filter(|_| found.enabled && !has_users(&state)) {
+            if found.enabled
+                && !has_users(&state)
+                && let Some(reason) = state.parting()
+            {
                 return Err(MoveError::Parted(format!(
                     "etcd has newer users, which are not copied: {reason}"
                 )));

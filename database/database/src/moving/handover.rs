@@ -26,13 +26,22 @@ const RETRY_UNITS: u32 = 15;
 /// The units of time in which one cluster has to come close to the other.
 const APPROACH_UNITS: u32 = 30;
 
+/// Why the leader has stopped feeding the source.
+enum FeedEnd {
+    OrderedToFinish,
+    /// The return has succeeded, or it or the feed has failed.
+    WentBack(Result<(), MoveError>),
+}
+
 impl<H: Host> Leader<'_, H> {
+    /// Waits for the order of a switch, and makes attempts until one succeeds.
     pub async fn switch_on_order(&self) -> Result<(), MoveError> {
         let mut failed_at = None;
         loop {
             self.abandon().await?;
             let order = self.next_order().await;
             let Err(error) = race(self.switch(order), self.replaced(order)).await else { return Ok(()) };
+
             self.abandon().await?;
             // The task for the status does this too, but clients are waiting.
             let _ = self.lift_fences().await;
@@ -43,25 +52,31 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
+    /// Feeds the source until a return or the end of the move is ordered and has succeeded.
     pub async fn feed_back_until_order(&self) -> Result<(), MoveError> {
         let mut failed_at = None;
         loop {
             self.abandon().await?;
             self.hold_history_since_switch().await?;
-            let finishes =
-                self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished));
-            let returns = async { Err(race(self.go_back(), self.refuse_while_losing_ground()).await) };
+
+            let finishes = async {
+                self.host.until(|it| it.state.order.is_some_and(|order| order.to == Phase::Finished)).await;
+                FeedEnd::OrderedToFinish
+            };
+            let returns =
+                async { FeedEnd::WentBack(race(self.go_back(), self.refuse_while_losing_ground()).await) };
             let forgets = async {
                 // The failures of an order that was refused do not count against the next one.
                 self.host.until(|it| it.state.order.is_none()).await;
                 failed_at = None;
                 std::future::pending().await
             };
-            let error = match race(async { Ok(finishes.await) }, race(forgets, returns)).await {
-                Ok(_) => self.finish().await.err(),
-                Err(returned) => returned.err(),
+            let result = match race(finishes, race(forgets, returns)).await {
+                FeedEnd::OrderedToFinish => self.finish().await,
+                FeedEnd::WentBack(result) => result,
             };
-            let Some(error) = error else { return Ok(()) };
+            let Err(error) = result else { return Ok(()) };
+
             self.abandon().await?;
             self.report("way back", Err(error.clone())).await;
             if let Some(order) = self.progress()?.state.order {
@@ -76,20 +91,20 @@ impl<H: Host> Leader<'_, H> {
     /// Refuses a return while the source is slower than this cluster's clients.
     async fn refuse_while_losing_ground(&self) -> Result<(), MoveError> {
         loop {
-            let (order, before) = (self.next_order().await, self.progress()?.revision);
+            let order = self.next_order().await;
+            let before = self.progress()?.revision;
             let start = self.source().revision().await;
             self.host.sleep(self.host.config().unit * RETRY_UNITS).await;
-            let (Ok(start), Ok(end), own) = (start, self.source().revision().await, self.progress()?) else {
-                continue;
-            };
-            let (made, fed) = (own.revision - before, end - start);
+            let end = self.source().revision().await;
+            let own = self.progress()?;
+            let (Ok(start), Ok(end)) = (start, end) else { continue };
+
+            let made = own.revision - before;
+            let fed = end - start;
             // A mere pause of the source ends with more than it lacked before.
-            if fed > 0
-                && made > fed
-                && end < before
-                && own.state.order == Some(order)
-                && own.state.phase == Phase::Leading
-            {
+            let is_losing_ground = fed > 0 && made > fed && end < before;
+            let is_still_waiting = own.state.order == Some(order) && own.state.phase == Phase::Leading;
+            if is_losing_ground && is_still_waiting {
                 let text = format!(
                     "{} has taken {fed} revisions while this cluster has made {made}; try again under less load",
                     self.name()
@@ -100,9 +115,11 @@ impl<H: Host> Leader<'_, H> {
     }
 
     async fn next_order(&self) -> Order {
-        self.host.until(|it| it.state.order.is_some()).await.state.order.expect("it has waited for one")
+        let ordered = self.host.until(|it| it.state.order.is_some()).await;
+        ordered.state.order.expect("it has waited for one")
     }
 
+    /// Fails as outdated as soon as this order no longer stands.
     async fn replaced(&self, order: Order) -> Result<(), MoveError> {
         self.host.until(|it| it.state.order != Some(order)).await;
         Err(MoveError::Outdated)
@@ -129,13 +146,16 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
+    /// Pauses before the next attempt, or refuses the order. `failed_at` is its first failure.
     async fn retry_or_refuse(
         &self,
         order: Order,
         error: &MoveError,
         failed_at: &mut Option<Mono>,
     ) -> Result<(), MoveError> {
-        let (now, unit, state) = (self.host.now(), self.host.config().unit, self.progress()?.state);
+        let now = self.host.now();
+        let unit = self.host.config().unit;
+        let state = self.progress()?.state;
         let is_final =
             matches!(error, MoveError::Obstacle(_) | MoveError::Diverged(_) | MoveError::Parted(_));
         if state.order != Some(order) {
@@ -149,31 +169,30 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    fn limit(&self, what: &'static str, units: u32) -> (&'static str, Duration) {
-        (what, self.host.config().unit * units)
-    }
-
     async fn switch(&self, order: Order) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         if order.is_forced {
             self.check_loss().await?;
             let epoch = self.enter(state.epoch, Phase::Switching).await?;
-            let step = match state.is_standby {
-                true => Step::Force { skipped: self.host.config().skipped_revisions },
-                false => Step::Enter(Phase::Leading, String::new()),
+            let step = if state.is_standby {
+                Step::Force { skipped: self.host.config().skipped_revisions }
+            } else {
+                Step::Enter(Phase::Leading, String::new())
             };
             return propose(self.host, epoch, &[step]).await;
         }
+
         let leases = self.while_at_rest(self.prepare_switch(order)).await?;
         let fenced = async {
             let epoch = self.enter(state.epoch, Phase::Switching).await?;
-            match state.is_standby {
-                true => self.take_over_from_primary(epoch).await?,
-                false => self.take_over(fence(&state, epoch), epoch, leases).await?,
+            if state.is_standby {
+                self.take_over_from_primary(epoch).await?;
+            } else {
+                self.take_over(fence(&state, epoch), epoch, leases).await?;
             }
             self.enter(epoch, Phase::Leading).await.map(drop)
         };
-        within(self.host, self.limit("the switch", PAUSE_UNITS), fenced).await
+        within(self.host, "the switch", self.host.config().unit * PAUSE_UNITS, fenced).await
     }
 
     /// Does all that needs no fence, and returns the leases of an etcd.
@@ -191,7 +210,7 @@ impl<H: Host> Leader<'_, H> {
     pub async fn check_switch(&self, order: Order) -> Result<(), MoveError> {
         self.host.check_room()?;
         self.lift_fences().await?;
-        within(self.host, self.limit("catching up", APPROACH_UNITS), self.catch_up()).await?;
+        within(self.host, "catching up", self.host.config().unit * APPROACH_UNITS, self.catch_up()).await?;
         if self.is_standby() {
             return self.compare(Urgency::Ordered).await;
         }
@@ -200,7 +219,8 @@ impl<H: Host> Leader<'_, H> {
 
     /// Fails unless the source is silent, and the copy is fit to lead without it.
     pub async fn check_loss(&self) -> Result<(), MoveError> {
-        let (state, name) = (self.progress()?.state, self.name());
+        let state = self.progress()?.state;
+        let name = self.name();
         let can_switch = state.phase == Phase::Following && state.parting().is_none();
         let obstacle = match self.source().revision().await {
             Ok(_) if can_switch => format!("{name} answers, so switch without --force"),
@@ -249,43 +269,51 @@ impl<H: Host> Leader<'_, H> {
             self.catch_up().await?;
         }
         self.source().set_fence(fence, true).await?;
-        let is_fenced = async {
-            match self.source().execute(&Operation::LeaseRevoke { id: 0 }).await {
-                Err(MoveError::Fenced) => Ok(()),
-                Err(error) if error.is_transient() => Err(error),
-                _ => Err(MoveError::Obstacle(
-                    "the alarm CORRUPT does not stop the changes of this source; follow a Synod with --standby"
-                        .to_owned(),
-                )),
-            }
-        };
-        let last_leases = async {
-            if !self.has(MoveFlaw::LeasesBeforeFence) {
-                let ids = self.source().leases().await?;
-                if ids.len() <= REREAD_LEASES_MAX {
-                    leases.clear();
-                }
-                // If the copy has another time, a client may have used the id again meanwhile.
-                let own = self.own_leases()?;
-                leases.retain(|id, ttl| ids.contains(id) && own.get(id) == Some(ttl));
-                let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
-                leases.extend(self.renew(new).await?);
-                // Its keys are still there, and the source deletes them when the fence is lifted.
-                if let Some(id) = ids.iter().find(|id| !leases.contains_key(id)) {
-                    return Err(MoveError::Unavailable(format!(
-                        "lease {id:x} has expired during the switch"
-                    )));
-                }
-            }
-            Ok(())
-        };
+
+        let is_fenced = self.check_fence();
+        let last_leases = self.reread_leases(&mut leases);
         let last_keys = async { if is_hasty { Ok(()) } else { self.catch_up().await } };
-        if let (.., Some(true)) =
-            try_join4(is_fenced, last_leases, last_keys, self.have_users_changed()).await?
-        {
+        let ((), (), (), have_users_changed) =
+            try_join4(is_fenced, last_leases, last_keys, self.have_users_changed()).await?;
+        if have_users_changed == Some(true) {
             return Err(MoveError::Unavailable("etcd's users have changed during the switch".to_owned()));
         }
         self.set_leases(epoch, &self.own_leases()?, &leases).await
+    }
+
+    /// Fails unless the fence stops a change. No lease has the id 0, so the attempt does no harm.
+    async fn check_fence(&self) -> Result<(), MoveError> {
+        match self.source().execute(&Operation::LeaseRevoke { id: 0 }).await {
+            Err(MoveError::Fenced) => Ok(()),
+            Err(error) if error.is_transient() => Err(error),
+            _ => Err(MoveError::Obstacle(
+                "the alarm CORRUPT does not stop the changes of this source; follow a Synod with --standby"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// Turns the leases from before the fence into those that the source has under it.
+    async fn reread_leases(&self, leases: &mut BTreeMap<LeaseId, i64>) -> Result<(), MoveError> {
+        if self.has(MoveFlaw::LeasesBeforeFence) {
+            return Ok(());
+        }
+        let ids = self.source().leases().await?;
+        if ids.len() <= REREAD_LEASES_MAX {
+            leases.clear();
+        }
+
+        // If the copy has another time, a client may have used the id again meanwhile.
+        let own = self.own_leases()?;
+        leases.retain(|id, ttl| ids.contains(id) && own.get(id) == Some(ttl));
+        let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
+        leases.extend(self.renew(new).await?);
+
+        // Its keys are still there, and the source deletes them when the fence is lifted.
+        if let Some(id) = ids.iter().find(|id| !leases.contains_key(id)) {
+            return Err(MoveError::Unavailable(format!("lease {id:x} has expired during the switch")));
+        }
+        Ok(())
     }
 
     /// Feeds the source, and hands over to it when that is ordered.
@@ -293,12 +321,13 @@ impl<H: Host> Leader<'_, H> {
         let feedback = self.while_at_rest(self.prepare_return()).await?;
         let unit = self.host.config().unit;
         let limit = unit * PAUSE_UNITS + (feedback.renewal_time * 2).min(unit * RENEWAL_UNITS_MAX);
-        within(self.host, ("the return", limit), self.hand_over(feedback)).await
+        within(self.host, "the return", limit, self.hand_over(feedback)).await
     }
 
     /// Feeds the source until there is an order, and the source is equal and close.
     async fn prepare_return(&self) -> Result<Feedback<'_, H>, MoveError> {
-        let (host, mut feedback) = (self.host, Feedback::begin(self).await?);
+        let host = self.host;
+        let mut feedback = Feedback::begin(self).await?;
         loop {
             feedback.during(self.next_order()).await?;
             self.prove_feedback(&mut feedback).await?;
@@ -309,17 +338,21 @@ impl<H: Host> Leader<'_, H> {
                 feedback.during(self.renew_all()).await??;
                 feedback.renewal_time = host.now().since(began);
             }
+
             // The rounds get shorter as long as the source is the faster one.
-            let (mut before, since) = (Duration::MAX, host.now());
+            let mut last_round = Duration::MAX;
+            let since = host.now();
             while let state = self.progress()?.state
                 && state.order.is_some()
             {
                 let began = host.now();
                 feedback.round(true).await?;
                 let took = host.now().since(began);
-                if std::mem::replace(&mut before, took) <= took && took < host.config().unit {
+                let has_stopped_shrinking = took >= last_round;
+                if has_stopped_shrinking && took < host.config().unit {
                     return Ok(feedback);
                 }
+                last_round = took;
                 if began.since(since) > host.config().unit * APPROACH_UNITS {
                     let text = format!("{} does not catch up; try again under less load", self.name());
                     propose(host, state.epoch, &[Step::Refuse(text)]).await?;
@@ -328,10 +361,12 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
+    /// Feeds the source until its hash shows that it is equal.
     async fn prove_feedback(&self, feedback: &mut Feedback<'_, H>) -> Result<(), MoveError> {
         let host = self.host;
         // Each revision after this one is confirmed by its answer, and the hash covers the others.
-        let (unconfirmed, ordered_at) = (feedback.revision, host.now());
+        let unconfirmed = feedback.revision;
+        let ordered_at = host.now();
         loop {
             feedback.round(false).await?;
             let may_repeat = host.now().since(ordered_at) < host.config().unit * RETRY_UNITS;
@@ -345,12 +380,14 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
+    /// Stops this cluster's changes, gives the source the last ones, and lets it lead.
     async fn hand_over(&self, mut feedback: Feedback<'_, H>) -> Result<(), MoveError> {
         let epoch = self.enter(self.progress()?.state.epoch, Phase::Returning).await?;
         if self.is_standby() {
             feedback.complete_primary(epoch).await?;
             return self.enter(epoch, Phase::Following).await.map(drop);
         }
+
         feedback.round(true).await?;
         // Clients were promised the full time by their last renewals here.
         let theirs = if self.has(MoveFlaw::ReturnWithoutRenewals) {
@@ -367,16 +404,19 @@ impl<H: Host> Leader<'_, H> {
         if found != feedback.revision {
             return Err(MoveError::Diverged(format!("etcd has made revision {found} by itself")));
         }
+
         // The source's renewals will promise its own times, which may be longer.
         self.set_leases(epoch, &own, &theirs).await?;
         self.enter(epoch, Phase::Following).await.map(drop)
     }
 
+    /// Fences the source for good, and ends the move.
     async fn finish(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
-        let fenced = match state.is_standby {
-            true => self.exchange(state.epoch, &[Step::Fence(true)], false).await.map(drop),
-            false => self.source().set_fence(fence(&state, state.epoch), true).await,
+        let fenced = if state.is_standby {
+            self.exchange(state.epoch, &[Step::Fence(true)], false).await.map(drop)
+        } else {
+            self.source().set_fence(fence(&state, state.epoch), true).await
         };
         if let Err(error) = fenced
             && !state.order.is_some_and(|order| order.is_forced)

@@ -139,7 +139,7 @@ impl MoveError {
 /// What this member has applied.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    /// The state of the move.
+    /// The state of the move, as of the last applied entry.
     pub state: Arc<MoveState>,
     /// The newest revision.
     pub revision: Revision,
@@ -158,19 +158,19 @@ pub trait Host {
     /// Its place for a copy beside the store.
     type SavedCopy: SavedCopy<Self::Reader>;
 
-    /// The settings.
+    /// The settings that this member was started with.
     fn config(&self) -> MoveConfig;
-    /// The source.
+    /// The client with which this member calls the other cluster.
     fn source(&self) -> &Self::Source;
     /// The monotonic time.
     fn now(&self) -> Mono;
-    /// The seconds since 1970.
+    /// The wall clock, in seconds since 1970.
     fn unix_seconds(&self) -> u64;
     /// A random number.
     fn entropy(&self) -> u64;
     /// Waits for some time.
     async fn sleep(&self, time: Duration);
-    /// The present progress.
+    /// What this member has applied, which may be behind the leader.
     fn progress(&self) -> Progress;
     /// Waits until the progress meets a condition.
     async fn until(&self, condition: impl Fn(&Progress) -> bool) -> Progress;
@@ -317,7 +317,7 @@ pub struct SourceStatus {
 pub struct SourceHash {
     /// The id of the cluster.
     pub cluster_id: u64,
-    /// The hash.
+    /// What [`Host::has_hash`] compares with this cluster's history.
     pub hash: u32,
     /// The last revision in it.
     pub revision: Revision,
@@ -330,9 +330,11 @@ pub struct SourceHash {
 pub struct Exchange {
     /// The id of the standby's move.
     pub id: u32,
+    /// The standby's epoch, in which the steps count.
     pub(super) epoch: u32,
     /// Each is an encoded step.
     pub(super) steps: Vec<Bytes>,
+    /// Whether the answer lists the primary's leases.
     pub(super) wants_leases: bool,
     /// Whether the answer has a hash, for which the primary reads its whole store.
     pub wants_hash: bool,
@@ -384,13 +386,17 @@ pub(super) fn race<T>(
     other: impl Future<Output = T>,
 ) -> impl Future<Output = T> {
     let both = select(Box::pin(preferred), Box::pin(other));
-    async { both.await.factor_first().0 }
+    async {
+        let (result, _unfinished) = both.await.factor_first();
+        result
+    }
 }
 
-/// Drops the work if it takes longer than `limit`.
+/// Drops the work if it takes longer than `limit`. The error then calls it `what`.
 pub(super) async fn within<T>(
     host: &impl Host,
-    (what, limit): (&str, Duration),
+    what: &str,
+    limit: Duration,
     work: impl Future<Output = Result<T, MoveError>>,
 ) -> Result<T, MoveError> {
     let late = async {
@@ -413,10 +419,13 @@ pub(super) async fn propose(host: &impl Host, epoch: u32, steps: &[Step]) -> Res
     check_replies(steps, host.propose(changes_of(None, epoch, steps)).await)
 }
 
+/// The entries for steps of an epoch. `standby` is the id of a standby that has sent them.
 pub(super) fn changes_of(standby: Option<u32>, epoch: u32, steps: &[Step]) -> Vec<Change> {
-    steps.iter().map(|step| Change::Move(MoveChange { epoch, standby, step: step.clone() }.into())).collect()
+    let change_of = |step: &Step| Change::Move(MoveChange { epoch, standby, step: step.clone() }.into());
+    steps.iter().map(change_of).collect()
 }
 
+/// Fails with the first of the replies that shows that its step has not taken effect.
 pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), MoveError> {
     for (step, reply) in steps.iter().zip(replies) {
         let expected = if let Step::Mirror { revision, .. } = step { *revision } else { 0 };

@@ -68,7 +68,10 @@ impl Hold {
         if state.is_fenced() {
             return Some("this cluster is fenced");
         }
-        room.shortage().or((age > HOLD_TIME_MAX).then_some("the other cluster has not followed for an hour"))
+        if let Some(shortage) = room.shortage() {
+            return Some(shortage);
+        }
+        (age > HOLD_TIME_MAX).then_some("the other cluster has not followed for an hour")
     }
 
     /// Whether a view lacks that history all the same, as after a member has run short of room.
@@ -83,7 +86,8 @@ impl Hold {
 
     /// The entry that ends it.
     pub fn lapse(self) -> Change {
-        changes_of(None, 0, &[Step::Lapse { standby: self.standby, revision: self.revision }]).remove(0)
+        let step = Step::Lapse { standby: self.standby, revision: self.revision };
+        changes_of(None, 0, &[step]).remove(0)
     }
 }
 
@@ -112,14 +116,25 @@ pub(super) fn page<S: Reader>(
             until = cursor.complete_up_to().unwrap_or(cursor.oldest_needed()).min(until);
         }
     }
-    let mut last = from;
-    let follows = |change: &&KeyChange| std::mem::replace(&mut last, change.kv.mod_revision) + 1 >= last;
-    let unbroken = changes.iter().take_while(follows).count();
+
+    let unbroken = unbroken_length(from, &changes);
     if unbroken == 0 && (!changes.is_empty() || cursor.complete_up_to() >= Some(until)) {
         return Err(StoreError::Compacted { requested: from, compacted: view.compacted() });
     }
     changes.truncate(unbroken);
     Ok(changes)
+}
+
+/// The number of changes before the first gap in their revisions, which should begin at `from`.
+fn unbroken_length(from: Revision, changes: &[KeyChange]) -> usize {
+    let mut last = from;
+    for (index, change) in changes.iter().enumerate() {
+        if change.kv.mod_revision > last + 1 {
+            return index;
+        }
+        last = change.kv.mod_revision;
+    }
+    changes.len()
 }
 
 impl<H: Host> Leader<'_, H> {
@@ -156,14 +171,16 @@ impl<H: Host> Leader<'_, H> {
     pub async fn follow_kept_history(&self) -> Result<bool, MoveError> {
         let first = self.progress()?.revision;
         let Some(primary) = self.ask_same_primary(Step::AskHistory(first)).await? else { return Ok(false) };
+        let Some(changes) = primary.asked.history else { return Ok(false) };
         // A damaged primary that has given up keys refuses a watch without a compaction.
-        let Some(changes) = primary.asked.history.filter(|_| first < primary.compacted) else {
+        if first >= primary.compacted {
             return Ok(false);
-        };
+        }
         self.check_overlap(first, &changes)?;
         self.note(HISTORY_TOPIC, String::new()).await;
         self.note("feed", String::new()).await;
         self.mirror(&changes).await?;
+
         let mut compacted = primary.compacted;
         while let next = self.progress()?.revision + 1
             && next <= compacted

@@ -9,7 +9,7 @@ use crate::move_state::{MoveState, Phase, Step};
 
 /// After a failure, a task rests for this multiple of the time that it has taken.
 const REST_FACTOR: u32 = 4;
-/// The same after a failure that only an operator can end.
+/// The multiple after a failure that only an operator can end.
 pub(super) const LONG_REST_FACTOR: u32 = 50;
 
 /// A member that takes itself for the leader. If it is wrong, its proposals still do no harm.
@@ -35,7 +35,8 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// The progress, unless the stage is over.
     pub fn progress(&self) -> Result<Progress, MoveError> {
-        Some(self.host.progress()).filter(|it| it.state.stage == self.stage).ok_or(MoveError::Outdated)
+        let progress = self.host.progress();
+        if progress.state.stage == self.stage { Ok(progress) } else { Err(MoveError::Outdated) }
     }
 
     /// Proposes steps that hold for the whole stage, until the log has them.
@@ -50,20 +51,25 @@ impl<'h, H: Host> Leader<'h, H> {
 
     /// Enters the phase that follows `epoch`, and returns the new epoch.
     pub async fn enter(&self, epoch: u32, phase: Phase) -> Result<u32, MoveError> {
-        propose(self.host, epoch, &[Step::Enter(phase, String::new())]).await.map(|()| epoch + 1)
+        propose(self.host, epoch, &[Step::Enter(phase, String::new())]).await?;
+        Ok(epoch + 1)
     }
 
     /// Waits until the copy has a revision of the source. That of another history never comes.
     pub async fn reach(&self, revision: Revision) -> Result<(), MoveError> {
         let reached = self.host.until(|it| it.revision >= revision || it.state.parting().is_some()).await;
-        reached.state.parting().map_or(Ok(()), |reason| Err(MoveError::Parted(reason.to_owned())))
+        match reached.state.parting() {
+            Some(reason) => Err(MoveError::Parted(reason.to_owned())),
+            None => Ok(()),
+        }
     }
 
     /// The source's revision while it leads.
     pub async fn source_revision(&self) -> Result<Revision, MoveError> {
         let own = self.progress()?.revision;
         let found = self.source().revision().await?;
-        self.check_not_behind(found, own).map(|()| found)
+        self.check_not_behind(found, own)?;
+        Ok(found)
     }
 
     /// Waits until the copy has all that the source has now.
@@ -107,7 +113,8 @@ impl<'h, H: Host> Leader<'h, H> {
         topic: &str,
         work: impl Future<Output = Result<T, MoveError>>,
     ) -> Result<T, MoveError> {
-        let (began, result) = (self.host.now(), work.await);
+        let began = self.host.now();
+        let result = work.await;
         if !matches!(result, Ok(_) | Err(MoveError::Outdated)) {
             let rest = self.host.now().since(began) * REST_FACTOR;
             self.report(topic, result.clone().map(drop)).await;

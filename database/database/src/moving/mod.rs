@@ -80,6 +80,7 @@ pub async fn lead(host: &impl Host) {
         while host.read_index().await.is_err() {
             host.sleep(host.config().pause()).await;
         }
+
         let state = host.progress().state;
         let leader = Leader { host, stage: state.stage };
         let unit = host.config().unit;
@@ -111,15 +112,20 @@ pub async fn lead(host: &impl Host) {
                 _ => Box::pin(copy::run(host)).await,
             }
         };
+
         if state.phase == Phase::Finished {
             join(leader.fence_lost_primary(), leader.show_life()).await;
             return;
         }
+
         // A copy goes through several stages with one snapshot.
         let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();
         let has_ended = |it: &Progress| {
             if copies(state.phase) { !copies(it.state.phase) } else { it.state.stage != state.stage }
         };
-        race(async { drop(host.until(has_ended).await) }, work).await;
+        let end = async {
+            host.until(has_ended).await;
+        };
+        race(end, work).await;
     }
 }

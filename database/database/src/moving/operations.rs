@@ -33,13 +33,16 @@ pub(super) fn requests_for<S: Reader>(changes: &[KeyChange], view: Option<&View<
             requests.push(RequestOp::Put(PutRequest { key, value, lease, ..PutRequest::default() }));
         }
     }
+
     let width = if requests.len() > TXN_OPERATIONS_MAX { NESTED_WIDTH } else { TXN_OPERATIONS_MAX };
     while requests.len() > width {
-        let nest =
-            |part: &[RequestOp]| RequestOp::Txn(TxnRequest { success: part.to_vec(), ..Default::default() });
         requests = requests.chunks(width).map(nest).collect();
     }
     requests
+}
+
+fn nest(requests: &[RequestOp]) -> RequestOp {
+    RequestOp::Txn(TxnRequest { success: requests.to_vec(), ..TxnRequest::default() })
 }
 
 /// The step that repeats a revision with the cheapest operation. See [`requests_for`].
@@ -67,21 +70,31 @@ fn add_deletions<S: Reader>(
     out: &mut Vec<RequestOp>,
 ) {
     let delete = |range| RequestOp::Delete(DeleteRequest { range, prev_kv: false });
-    let Some(before) = view.filter(|_| run.len() > NESTED_WIDTH) else {
-        return out.extend(run.iter().map(|change| delete(KeyRange::key(change.kv.key.clone()))));
+    let before = match view {
+        Some(view) if run.len() > NESTED_WIDTH => view,
+        _ => {
+            out.extend(run.iter().map(|change| delete(KeyRange::key(change.kv.key.clone()))));
+            return;
+        }
     };
+
     let range = KeyRange { key: run[0].kv.key.clone(), end: successor(&run[run.len() - 1].kv.key) };
-    let (span, revision) = (range.span(), run[0].kv.mod_revision - 1);
+    let span = range.span();
+    let revision = run[0].kv.mod_revision - 1;
     let count = RangeRequest { range, revision, count_only: true, ..RangeRequest::default() };
     let found = if revision < before.compacted() {
         before.count_retained(&span, revision)
     } else {
         before.range(&count).map(|found| found.count.unsigned_abs())
     };
-    if found == Ok(run.len() as u64)
-        && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key))
-    {
-        return out.push(delete(count.range));
+
+    // One range does for the run if it has had just these keys, and the revision puts none into it.
+    let has_only_these = found == Ok(run.len() as u64);
+    if has_only_these && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key)) {
+        out.push(delete(count.range));
+        return;
     }
-    run.chunks(run.len().div_ceil(2)).for_each(|half| add_deletions(half, all, view, out));
+    for half in run.chunks(run.len().div_ceil(2)) {
+        add_deletions(half, all, view, out);
+    }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 
-use super::front::{READ_ONLY, limit};
+use super::front::{READ_ONLY, request_limit};
 use super::host::{
     Exchange, Host, MoveError, MoveFlaw, OLDER_MEMBER, Source as _, changes_of, check_replies, propose, race,
     within,
@@ -37,7 +37,6 @@ enum Course {
 /// The course of an order, or what forbids it.
 fn course(state: &MoveState, order: Order) -> Result<Course, MoveError> {
     let is_primary = state.was_fenced() && !state.phase.is_under_way();
-    let parting = state.parting().filter(|_| !order.is_forced);
     let obstacle = match (state.phase, order.to) {
         (_, Phase::Following) if is_primary && order.is_forced => return Ok(Course::Overrule),
         _ if state.is_fenced() && !(order.is_forced && order.to == Phase::Finished) => FENCED.to_owned(),
@@ -47,7 +46,12 @@ fn course(state: &MoveState, order: Order) -> Result<Course, MoveError> {
         (_, Phase::Leading) if order.is_forced && state.may_lead_while_stale() => {
             return Ok(Course::ForceStale);
         }
-        (_, Phase::Leading) if parting.is_some() => parting.unwrap_or_default().to_owned(),
+        (_, Phase::Leading)
+            if !order.is_forced
+                && let Some(reason) = state.parting() =>
+        {
+            reason.to_owned()
+        }
         (Phase::Stale, _) => format!("the copy is stale: {}", state.refusal),
         (Phase::Idle | Phase::Copying, _) => "the copy is not complete".to_owned(),
         (Phase::Following, Phase::Finished) => {
@@ -110,13 +114,16 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
     let state = state_at_rest(host).await?;
     if state.is_fenced() {
         return Ok(());
-    } else if state.phase.is_under_way() {
+    }
+    if state.phase.is_under_way() {
         return obstacle(
             "this cluster follows another one, or feeds it; give the --endpoints of the old primary",
         );
-    } else if held_keys_of(&*host.view()?)?.is_some() {
+    }
+    if held_keys_of(&*host.view()?)?.is_some() {
         return obstacle("a cluster with shards cannot be fenced; stop its members instead");
     }
+
     let steps = [Step::Fence(true)];
     let changes = changes_of(Some(host.entropy() as u32), Fence::BY_HAND.epoch, &steps);
     match check_replies(&steps, host.propose(changes).await) {
@@ -138,23 +145,23 @@ async fn order_leader(host: &impl Host, state: &MoveState, order: Order) -> Resu
 
 /// Waits after the return of a standby until its primary serves again.
 async fn await_lift(host: &impl Host, state: &MoveState) -> Result<(), MoveError> {
+    if !state.is_standby || !state.phase.source_leads() {
+        return Ok(());
+    }
     let is_old = |fence: Fence| fence.is_raised && fence.epoch < state.epoch;
     let lifted = async {
-        while state.is_standby
-            && state.phase.source_leads()
-            && !host
-                .source()
-                .exchange(Exchange::of(state.id))
-                .await
-                .is_ok_and(|it| !it.fence.is_some_and(is_old))
-        {
+        loop {
+            let answer = host.source().exchange(Exchange::of(state.id)).await;
+            if answer.is_ok_and(|primary| !primary.fence.is_some_and(is_old)) {
+                return Ok(());
+            }
             host.sleep(host.config().pause()).await;
         }
-        Ok(())
     };
     let late =
         "the standby has handed over, but the primary may still be fenced; `synod move status` shows why";
-    within(host, limit(host), lifted).await.map_err(|_| MoveError::Obstacle(late.to_owned()))
+    let waited = within(host, "the request", request_limit(host), lifted).await;
+    waited.map_err(|_| MoveError::Obstacle(late.to_owned()))
 }
 
 /// Lets a copy lead that does not follow its source, if that is silent.
@@ -182,13 +189,15 @@ async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> 
     }
     propose(host, state.epoch, &[Step::Refuse(AWAITS_SIGN_OF_LIFE.to_owned())]).await?;
     let is_heard = host.until(|it| it.state.refusal != AWAITS_SIGN_OF_LIFE).map(|_| true);
-    if race(is_heard, host.sleep(host.config().unit * SILENCE_UNITS).map(|()| false)).await {
+    let silence = host.sleep(host.config().unit * SILENCE_UNITS).map(|()| false);
+    if race(is_heard, silence).await {
         return Err(MoveError::Obstacle(
             "the standby still runs, and may take changes. Stop all its members first. Unless its move is \
              finished, you can also run `synod move back` with its --endpoints"
                 .to_owned(),
         ));
     }
+
     match propose(host, state.epoch, &[Step::Force { skipped: host.config().skipped_revisions }]).await {
         // It is not fenced.
         Err(MoveError::Outdated) => Ok(()),

@@ -35,7 +35,7 @@ impl<H: Host> Leader<'_, H> {
 
     async fn is_behind_by(&self, limit: Duration) -> Result<bool, MoveError> {
         let revision = self.source_revision().await?;
-        match within(self.host, ("catching up", limit), self.reach(revision)).await {
+        match within(self.host, "catching up", limit, self.reach(revision)).await {
             // A copy that follows is the better one to force, so a lost source must not count.
             Err(error) if error.is_transient() => self.source_revision().await.map(|_| true),
             reached => reached.map(|()| false),

@@ -71,7 +71,10 @@ impl Found {
 impl<H: Host> Leader<'_, H> {
     /// Fails while the source is known to have parted.
     pub fn check_not_parted(&self) -> Result<(), MoveError> {
-        self.progress()?.state.parting().map_or(Ok(()), |text| Err(MoveError::Parted(text.to_owned())))
+        match self.progress()?.state.parting() {
+            Some(reason) => Err(MoveError::Parted(reason.to_owned())),
+            None => Ok(()),
+        }
     }
 
     /// Fails if the source has answered with a revision below `own`, which the copy had before the
@@ -84,8 +87,9 @@ impl<H: Host> Leader<'_, H> {
     /// source has lost data, and has used the number again. A source that has parted must show that
     /// it is the same one.
     pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
-        let theirs = &changes[changes.partition_point(|it| it.kv.mod_revision < revision)..];
-        let theirs = &theirs[..theirs.partition_point(|it| it.kv.mod_revision == revision)];
+        let start = changes.partition_point(|change| change.kv.mod_revision < revision);
+        let length = changes[start..].partition_point(|change| change.kv.mod_revision == revision);
+        let theirs = &changes[start..start + length];
         match compare_revision(&*self.host.view()?, revision, theirs)? {
             Overlap::Same => Ok(()),
             Overlap::Unknown => self.check_not_parted(),
@@ -150,11 +154,14 @@ impl<H: Host> Leader<'_, H> {
         if revision <= 1 {
             // Every history begins so, with no changes.
             self.check_witness().await?;
-            return self.check_not_parted().map(|()| Inquiry::Answered);
+            self.check_not_parted()?;
+            return Ok(Inquiry::Answered);
         }
         if self.has_same_large_deletion(revision).await? {
-            return self.check_witness().await.map(|()| Inquiry::Answered);
+            self.check_witness().await?;
+            return Ok(Inquiry::Answered);
         }
+
         // etcd may omit the deletions at its compacted revision, and then has nothing to send.
         let may_be_silent = found <= revision && self.source().is_compacted(revision - 1).await?;
         let mut watch = self.source().watch(revision).await?;
@@ -165,6 +172,7 @@ impl<H: Host> Leader<'_, H> {
             // A new watch would make the source begin its work again.
             first = self.first_changes(&mut watch, self.units_to_gather(revision)?).await;
         }
+
         let changes = match first {
             Some(Err(MoveError::Store(StoreError::Compacted { compacted, .. }))) => {
                 self.check_not_bumped(compacted)?;
@@ -174,7 +182,8 @@ impl<H: Host> Leader<'_, H> {
             None if may_be_silent => Vec::new(),
             None => return Ok(Inquiry::Unanswered),
         };
-        self.check_overlap(revision, &changes).map(|()| Inquiry::Answered)
+        self.check_overlap(revision, &changes)?;
+        Ok(Inquiry::Answered)
     }
 
     /// Whether a revision is a large deletion, and the source has deleted as many keys in it, of
@@ -231,11 +240,15 @@ impl<H: Host> Leader<'_, H> {
         }
         let state = self.progress()?.state;
         let is_stale_now = !state.is_standby && state.phase != Phase::Stale;
-        if !state.phase.source_leads() || state.parting().is_some() && !is_stale_now {
+        let is_recorded = state.parting().is_some() && !is_stale_now;
+        if !state.phase.source_leads() || is_recorded {
             return Ok(());
         }
-        let stale = Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned());
-        let mut steps = Vec::from_iter(is_stale_now.then_some(stale));
+
+        let mut steps = Vec::new();
+        if is_stale_now {
+            steps.push(Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned()));
+        }
         let mut changes = changes_of(None, self.stage, &steps);
         // A new phase drops the notes, so this one follows at once, in the next epoch.
         let note = [Step::Note { topic: HISTORY_TOPIC.to_owned(), text: reason }];
@@ -256,6 +269,7 @@ fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<V
     if !is_large_deletion(&changes) {
         return Ok(Vec::new());
     }
+
     let mut keys = Vec::from_iter(changes.into_iter().map(|change| change.kv.key));
     keys.sort();
     let last = keys.len() - 1;
@@ -265,6 +279,7 @@ fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<V
         let range = KeyRange::key(keys[number * last / (SAMPLE_KEYS - 1)].clone());
         requests.push(RangeRequest { range, keys_only: true, ..RangeRequest::default() });
     }
+
     let mut sample = Vec::new();
     for request in requests {
         for revision in [revision - 1, revision] {
@@ -299,14 +314,19 @@ fn compare_revision<S: Reader>(
         }
         return Ok(Overlap::Unknown);
     }
+
+    // The search goes on where it has stopped, so the order must be the same too.
     let mut rest = own.iter();
-    let has_all = theirs.iter().all(|change| rest.any(|it| it.kv == change.kv));
-    Ok(match has_all {
-        _ if lasting_puts(&own) != lasting_puts(theirs) => Overlap::Other,
-        true => Overlap::Same,
+    let has_all = theirs.iter().all(|change| rest.any(|own| own.kv == change.kv));
+    Ok(if lasting_puts(&own) != lasting_puts(theirs) {
+        Overlap::Other
+    } else if has_all {
+        Overlap::Same
+    } else if revision == view.compacted() {
         // Snapshots, and the watches of older releases of etcd, may lack deletions of this revision.
-        false if revision == view.compacted() => Overlap::Unknown,
-        false => Overlap::Other,
+        Overlap::Unknown
+    } else {
+        Overlap::Other
     })
 }
 

@@ -41,7 +41,7 @@ impl Exchange {
         Exchange { id, ..Exchange::default() }
     }
 
-    /// The same from a standby that leads, also after the end of its move.
+    /// A request that only shows that a standby leads, also after the end of its move.
     pub(super) fn sign_of_life(id: u32) -> Exchange {
         Exchange { epoch: SIGN_OF_LIFE_EPOCH, ..Exchange::of(id) }
     }
@@ -64,8 +64,11 @@ impl Exchange {
     /// The step whose answer has the witness. It comes alone.
     fn question(&self) -> Option<Step> {
         let [step] = &self.steps[..] else { return None };
-        let step = Some(step.clone()).filter(|it| it.len() <= QUESTION_BYTES_MAX).and_then(Step::from_bytes);
-        step.filter(|it| matches!(it, Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_)))
+        if step.len() > QUESTION_BYTES_MAX {
+            return None;
+        }
+        let step = Step::from_bytes(step.clone())?;
+        matches!(step, Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_)).then_some(step)
     }
 
     /// Proposes the steps at the primary, whose `view` is from a linearizable read.
@@ -74,14 +77,16 @@ impl Exchange {
         view: &View<S>,
         propose: impl FnOnce(Vec<Change>) -> F,
     ) -> Result<(), MoveError> {
-        let (state, obstacle) =
-            (MoveState::of(view)?, |text: &str| Err(MoveError::Obstacle(text.to_owned())));
+        let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
+        let state = MoveState::of(view)?;
         let known = state.fences.get(&self.id).copied();
         if known == Some(Fence::OVERRULED) {
             return Ok(());
-        } else if held_keys_of(view)?.is_some() {
+        }
+        if held_keys_of(view)?.is_some() {
             return obstacle("the primary has shards, so no standby can follow it; use `synod backup`");
-        } else if state.phase.is_under_way() {
+        }
+        if state.phase.is_under_way() {
             return obstacle("the primary follows another cluster itself; finish that move first");
         }
         if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
@@ -93,9 +98,11 @@ impl Exchange {
                 propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
             }
             return obstacle(FENCED_BY_HAND);
-        } else if !state.is_fenced_by_hand() && state.fenced_by().is_some_and(|other| other != self.id) {
+        }
+        if !state.is_fenced_by_hand() && state.fenced_by().is_some_and(|other| other != self.id) {
             return obstacle(TAKEN_OVER);
         }
+
         let steps: Option<Vec<Step>> = self.steps.iter().cloned().map(Step::from_bytes).collect();
         let Some(mut steps) = steps else {
             return obstacle(UNKNOWN_STEP);
@@ -107,14 +114,16 @@ impl Exchange {
             Step::Fence(false) => state.fenced_by() == Some(self.id),
             &Step::Witness { revision, least, holds_history } => {
                 let is_kin = witness.map(|it| it.revision) >= least && revision <= view.revision();
-                let is_news = |it: witness::Witness| {
-                    it.revision < revision || it.revision == revision && holds_history && !it.holds_history
+                let is_news = |old: witness::Witness| {
+                    let begins_hold = holds_history && !old.holds_history;
+                    old.revision < revision || (old.revision == revision && begins_hold)
                 };
                 is_kin && witness.is_none_or(is_news)
             }
             Step::AskWitness | Step::AskHistory(_) => false,
             _ => true,
         });
+
         let mut changes = changes_of(Some(self.id), self.epoch, &steps);
         if state.is_fenced() && state.refusal == AWAITS_SIGN_OF_LIFE {
             changes.extend(changes_of(None, state.epoch, &[Step::Refuse(String::new())]));
@@ -172,7 +181,8 @@ enum OnDamage {
 /// A hash of the history up to a revision. [`View::hash_kv`] also covers the place of a change in
 /// its transaction, which a watch does not tell.
 pub fn history_hash<S: Reader>(view: &View<S>, revision: Revision) -> Result<u32, StoreError> {
-    let (mut sum, mut bytes) = (0_u64, Vec::new());
+    let mut sum = 0_u64;
+    let mut bytes = Vec::new();
     view.changes(|change| {
         if change.kv.mod_revision <= revision {
             let mut hasher = Fingerprint::default();

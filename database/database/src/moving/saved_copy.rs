@@ -18,6 +18,8 @@ use crate::move_state::{MoveState, Phase, Step};
 
 /// The units of time without a new page after which an import counts as interrupted.
 const IMPORT_SILENCE_UNITS: u32 = 5;
+/// The units of time after which a member tries again to save or discard its copy.
+const RETRY_UNITS: u32 = 10;
 
 /// Whether the store has a whole copy that a new one is going to replace.
 fn is_worth_saving(state: &MoveState) -> bool {
@@ -35,7 +37,7 @@ pub async fn tend_saved_copy(host: &impl Host) {
         let result = if lacks(&own) { save(host).await } else { saved.discard(own.revision) };
         if result.is_err() {
             // The leader reports its own failure, and needs no other member's copy.
-            host.sleep(host.config().unit * 10).await;
+            host.sleep(host.config().unit * RETRY_UNITS).await;
         }
     }
 }
@@ -76,7 +78,8 @@ impl<H: Host> Leader<'_, H> {
         }
         let extent = |it: &Progress| (it.state.stage, it.state.next_page, it.revision);
         let has_grown = self.host.until(|it| extent(it) != extent(&own)).map(|_| Err(MoveError::Outdated));
-        race(has_grown, self.host.sleep(self.host.config().unit * IMPORT_SILENCE_UNITS).map(Ok)).await
+        let silence = self.host.sleep(self.host.config().unit * IMPORT_SILENCE_UNITS).map(Ok);
+        race(has_grown, silence).await
     }
 
     /// Lets the cluster lead with this member's saved copy.
@@ -87,12 +90,14 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Outdated);
         }
         let revision = self.check_saved_copy()?;
+
         let mut snapshot = host.saved_copy().read().await?;
         let users = std::mem::take(&mut snapshot.users);
         let MoveState { id, cluster_id, term, is_standby, .. } = *state;
         self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
         self.stage += 1;
         self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
+
         let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
         let mut page = 0;
         while let changes = snapshot.history.next().await?

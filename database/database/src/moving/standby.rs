@@ -32,7 +32,7 @@ impl<H: Host> Leader<'_, H> {
         self.exchange_as(self.progress()?.state.id, epoch, steps, wants_leases).await
     }
 
-    /// The same under the id that the move has, or is going to have.
+    /// As [`Leader::exchange`], under the id that the move has or is going to have.
     pub async fn exchange_as(
         &self,
         id: u32,
@@ -42,7 +42,8 @@ impl<H: Host> Leader<'_, H> {
     ) -> Result<Primary, MoveError> {
         let mut steps = steps.iter().map(Step::to_bytes).peekable();
         loop {
-            let (mut request, mut bytes) = (Exchange { id, epoch, ..Exchange::default() }, 0);
+            let mut request = Exchange { id, epoch, ..Exchange::default() };
+            let mut bytes = 0;
             while let Some(step) = steps.next_if(|step| bytes == 0 || bytes + step.len() <= REQUEST_BYTES_MAX)
             {
                 bytes += step.len();
@@ -50,10 +51,12 @@ impl<H: Host> Leader<'_, H> {
             }
             let is_last = steps.peek().is_none();
             request.wants_leases = wants_leases && is_last;
+
             let primary = self.source().exchange(request).await?;
             if primary.fence == Some(Fence::OVERRULED) {
                 return Err(self.give_way(id).await);
-            } else if is_last {
+            }
+            if is_last {
                 return Ok(primary);
             }
         }
@@ -84,6 +87,7 @@ impl<H: Host> Leader<'_, H> {
             Ok((primary, self.host.now().since(began)))
         };
         let ((primary, lag), ()) = try_join(reached, self.renew_witness()).await?;
+
         let has_compacted = primary.compacted > self.progress()?.compacted;
         if has_compacted || primary.leases != own.leases {
             // The witness is also in a copy of the disks that lacks only later changes.
@@ -100,7 +104,8 @@ impl<H: Host> Leader<'_, H> {
     pub async fn take_over_from_primary(&self, epoch: u32) -> Result<(), MoveError> {
         let leases = self.exchange(epoch, &[Step::Fence(true)], true).await?.leases;
         let checks = try_join3(self.catch_up(), self.check_witness(), self.have_users_changed());
-        if let (.., Some(true)) = checks.await? {
+        let ((), (), have_users_changed) = checks.await?;
+        if have_users_changed == Some(true) {
             return Err(MoveError::Unavailable(
                 "the primary's users have changed during the switch".to_owned(),
             ));
@@ -125,14 +130,14 @@ impl<H: Host> Leader<'_, H> {
     /// cluster. Its revision cannot show that: a restore of its own snapshot may skip as many.
     async fn check_origin(&self, primary: &Primary) -> Result<(), MoveError> {
         let own = self.progress()?;
-        let Some(forced_at) = own.state.forced_at.filter(|_| own.state.equal.is_none()) else {
+        let Some(forced_at) = own.state.forced_at else { return Ok(()) };
+        if own.state.equal.is_some() {
             return Ok(());
-        };
+        }
+
         let difference = if primary.revision < own.compacted {
-            format!(
-                "{} revisions after {forced_at} that are missing here",
-                (primary.revision - forced_at).max(0)
-            )
+            let missing = (primary.revision - forced_at).max(0);
+            format!("{missing} revisions after {forced_at} that are missing here")
         } else if primary.compacted != own.compacted {
             format!("compacted at revision {}, and this cluster at {}", primary.compacted, own.compacted)
         } else {
@@ -160,7 +165,11 @@ impl<H: Host> Leader<'_, H> {
     /// Fences the primary of a finished move when it comes back, if it was lost at the switch.
     pub async fn fence_lost_primary(&self) {
         let state = self.host.progress().state;
-        let Some(forced_at) = state.forced_at.filter(|_| state.is_standby) else { return };
+        if !state.is_standby {
+            return;
+        }
+        let Some(forced_at) = state.forced_at else { return };
+
         let first_own = forced_at.saturating_add_unsigned(self.host.config().skipped_revisions);
         let is_done = async |step: Step| {
             let request =

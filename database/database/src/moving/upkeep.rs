@@ -21,6 +21,8 @@ pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 const ENTRY_LEASES_MAX: usize = 50_000;
 /// Where time matters, up to so many leases are all read again, in case that an id was used again.
 pub(super) const REREAD_LEASES_MAX: usize = 1_000;
+/// The least units of time before hashes that have differed are compared again.
+const DIVERGED_REST_UNITS: u32 = 5;
 
 /// The leases whose times the source is asked for.
 #[derive(Clone, Copy, PartialEq)]
@@ -90,8 +92,11 @@ impl<H: Host> Leader<'_, H> {
             );
             return self.exchange(state.epoch, &[Step::Fence(false)], false).await.map(drop);
         }
-        let (alarms, state) = (self.source().alarms().await?, self.progress()?.state);
-        let (first, present) = (fence(&state, 0), fence(&state, state.epoch));
+
+        let alarms = self.source().alarms().await?;
+        let state = self.progress()?.state;
+        let first = fence(&state, 0);
+        let present = fence(&state, state.epoch);
         let mut result = Ok(());
         for id in alarms {
             if (first..present).contains(&id) {
@@ -117,6 +122,7 @@ impl<H: Host> Leader<'_, H> {
         if self.is_standby() {
             return self.follow_primary(epoch).await;
         }
+
         // The own ones come first, so that a lease that was just granted does not count as ended.
         let own = self.lease_baseline()?;
         let mut theirs = BTreeMap::new();
@@ -130,6 +136,7 @@ impl<H: Host> Leader<'_, H> {
             }
         }
         theirs.extend(self.read_leases(&wanted).await?);
+
         let changed = changed_leases(&own.leases, &theirs);
         if !changed.is_empty() {
             // The keys of an ended lease go before it.
@@ -203,6 +210,7 @@ impl<H: Host> Leader<'_, H> {
                 theirs.insert(*id, *ttl);
             }
         }
+
         let mut steps = lease_steps(&present, &theirs);
         // Most clients choose no ids, and a member can then still go back to 0.1.4.
         if self.progress()?.state.grants.count() > 0 {
@@ -241,14 +249,21 @@ impl<H: Host> Leader<'_, H> {
     /// Finds the compacted revision by bisection. A watch would tell it, but may read all history.
     async fn follow_compactions(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
-        let (mut gone, mut kept) = (own.compacted.max(1), own.revision);
+        // During the bisection, the source lacks the revision `gone` and is taken to have `kept`.
+        let mut gone = own.compacted.max(1);
+        let mut kept = own.revision;
         if gone == kept || !self.source().is_compacted(gone).await? {
             return Ok(());
         }
         while kept - gone > 1 {
             let middle = gone.midpoint(kept);
-            *if self.source().is_compacted(middle).await? { &mut gone } else { &mut kept } = middle;
+            if self.source().is_compacted(middle).await? {
+                gone = middle;
+            } else {
+                kept = middle;
+            }
         }
+
         // The compaction of another history must not remove the past of this one.
         self.confirm_same_history().await?;
         self.compact(kept).await
@@ -261,48 +276,57 @@ impl<H: Host> Leader<'_, H> {
     /// Whether the source's users are other than this cluster's; `None` if it does not tell.
     pub async fn have_users_changed(&self) -> Result<Option<bool>, MoveError> {
         let found = self.source().users_version().await?;
-        let (revision, own) = (self.progress()?.state.users_revision, auth_version_of(&*self.host.view()?)?);
+        let revision = self.progress()?.state.users_revision;
+        let own = auth_version_of(&*self.host.view()?)?;
         Ok(found.map(|found| found.revision > revision.max(1) || found.enabled != own.enabled))
     }
 
     /// Copies the users if they have changed. Only a snapshot has the hashes of their passwords.
+    /// `if_unknown` decides if the source does not tell whether they have.
     pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
         let epoch = self.progress()?.state.epoch;
-        if self.have_users_changed().await?.unwrap_or(if_unknown) {
-            // If this fails, the source is spared a snapshot.
-            match self.progress()?.state.phase {
-                Phase::Following if self.is_standby() => {
-                    self.catch_up().await?;
-                    self.check_witness().await?;
-                }
-                _ => self.check_copy_is_spare().await?,
-            }
-            let users = self.source().snapshot().await?.users;
-            // The users of another history must not guard the last copy of this one.
-            let state = self.progress()?.state;
-            if state.phase.at_rest() == Phase::Following {
-                self.confirm_same_history().await?;
-            } else if state.is_whole() {
-                // Requests wait for the users, so a copy that is far behind must get them too.
-                self.look_for_other_history().await?;
-            }
-            propose(self.host, epoch, &[Step::Users(users)]).await?;
+        if !self.have_users_changed().await?.unwrap_or(if_unknown) {
+            return Ok(());
         }
-        Ok(())
+
+        // If this fails, the source is spared a snapshot.
+        if self.progress()?.state.phase == Phase::Following && self.is_standby() {
+            self.catch_up().await?;
+            self.check_witness().await?;
+        } else {
+            self.check_copy_is_spare().await?;
+        }
+        let users = self.source().snapshot().await?.users;
+
+        // The users of another history must not guard the last copy of this one.
+        let state = self.progress()?.state;
+        if state.phase.at_rest() == Phase::Following {
+            self.confirm_same_history().await?;
+        } else if state.is_whole() {
+            // Requests wait for the users, so a copy that is far behind must get them too.
+            self.look_for_other_history().await?;
+        }
+        propose(self.host, epoch, &[Step::Users(users)]).await
     }
 
     pub async fn compare_if_due(&self) -> Result<(), MoveError> {
-        let (state, every) = (self.progress()?.state, self.host.config().compare_every);
+        let state = self.progress()?.state;
+        let every = self.host.config().compare_every;
         let is_old = |at: u64| !every.is_zero() && self.host.unix_seconds().abs_diff(at) >= every.as_secs();
         if state.order.is_some() || state.equal.is_some_and(|(_, at)| !is_old(at)) {
             return Ok(());
         }
-        let (began, result) = (self.host.now(), self.compare(Urgency::Routine).await);
+
+        let began = self.host.now();
+        let result = self.compare(Urgency::Routine).await;
         if let Err(MoveError::Diverged(_)) = result {
             // That stays so until an operator replaces the source.
             self.report("comparison", result.clone()).await;
-            let is_mended = async { drop(self.host.until(|it| it.state.equal.is_some()).await) };
-            let rest = self.host.config().unit * 5 + self.host.now().since(began) * LONG_REST_FACTOR;
+            let is_mended = async {
+                self.host.until(|it| it.state.equal.is_some()).await;
+            };
+            let took = self.host.now().since(began);
+            let rest = self.host.config().unit * DIVERGED_REST_UNITS + took * LONG_REST_FACTOR;
             race(is_mended, self.host.sleep(rest)).await;
             return Err(MoveError::Outdated);
         }
@@ -311,18 +335,24 @@ impl<H: Host> Leader<'_, H> {
 
     /// Compares the hashes, records that they are equal, and returns that of the source.
     pub async fn prove_equality(&self) -> Result<SourceHash, MoveError> {
-        let (hash, state) = (self.source().hash().await?, self.progress()?.state);
-        let (SourceHash { revision, compacted, .. }, is_known) = (hash, hash.cluster_id == state.cluster_id);
+        let hash = self.source().hash().await?;
+        let state = self.progress()?.state;
+        let SourceHash { revision, compacted, .. } = hash;
+        let is_known = hash.cluster_id == state.cluster_id;
         if state.phase.source_leads() {
             if !is_known {
                 return Err(MoveError::Obstacle("--follow names members of different clusters".to_owned()));
             }
             self.reach(revision).await?;
         }
-        let (own, name) = (self.progress()?, self.name());
+
+        let own = self.progress()?;
+        let name = self.name();
         if revision > own.revision {
             return Err(MoveError::Diverged(format!("{name} has made revision {revision} by itself")));
         }
+
+        // The hashes can be equal only if both clusters have compacted the same revisions.
         let may_be_foreign = own.state.forced_at.is_some() && own.state.equal.is_none();
         if is_known && compacted > own.compacted && !may_be_foreign {
             if state.phase.source_leads() {
@@ -338,6 +368,7 @@ impl<H: Host> Leader<'_, H> {
             );
             return Err(MoveError::Unavailable(text));
         }
+
         if !self.host.has_hash(view, hash).await? {
             if state.phase.source_leads() {
                 // A copy that merely differs is given up, and that of a lost history must not be.
@@ -347,9 +378,11 @@ impl<H: Host> Leader<'_, H> {
                 "the hashes of {name} and this cluster differ at revision {revision}"
             )));
         }
-        self.commit(&[Step::Equal { revision, at: self.host.unix_seconds() }]).await.map(|()| hash)
+        self.commit(&[Step::Equal { revision, at: self.host.unix_seconds() }]).await?;
+        Ok(hash)
     }
 
+    /// Brings the copy up to date if it follows, and then compares the hashes.
     pub async fn compare(&self, urgency: Urgency) -> Result<(), MoveError> {
         if self.progress()?.state.phase.source_leads() {
             self.follow_users(true).await?;

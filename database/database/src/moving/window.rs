@@ -23,6 +23,7 @@ const GROUP_BYTES_MAX: usize = 6_000;
 pub(super) struct Window<'c> {
     /// One for each revision.
     pub operations: Vec<Operation>,
+    /// The changes of each of these revisions, in their order.
     revisions: Vec<&'c [KeyChange]>,
     /// For each operation, the index at which its group begins.
     groups: Vec<usize>,
@@ -31,25 +32,28 @@ pub(super) struct Window<'c> {
 impl<'c> Window<'c> {
     /// Takes at least the first revision of `changes`, which follow the change `last`.
     pub fn new<S: Reader>(view: &View<S>, mut last: Option<&'c KeyChange>, changes: &'c [KeyChange]) -> Self {
-        let (mut revisions, mut created) = (by_revision(changes), BTreeSet::new());
-        // No comparison tells a key that has come and gone from one that has not come yet.
-        let end = revisions.iter().position(|changes| {
-            created.extend(changes.iter().filter(|it| it.kv.version == 1).map(|it| &it.kv.key));
-            changes.iter().any(|it| it.deleted && created.contains(&it.kv.key))
-        });
-        revisions.truncate(end.map_or(usize::MAX, |end| end + 1));
-        let (mut operations, mut groups) = (Vec::new(), Vec::new());
-        while let rest @ [_, ..] = &revisions[groups.len()..] {
+        let mut revisions = by_revision(changes);
+        revisions.truncate(window_length(&revisions));
+
+        let mut operations = Vec::new();
+        let mut groups = Vec::new();
+        while groups.len() < revisions.len() {
+            let start = groups.len();
+            let rest = &revisions[start..];
             let mut branches = Vec::new();
             for changes in &rest[..group_length(rest)] {
-                let compare = guards(std::mem::replace(&mut last, changes.last()), &changes[0]);
+                let compare = guards(last, &changes[0]);
+                last = changes.last();
                 let success = requests_for(changes, is_large(changes).then_some(view));
                 branches.push(TxnRequest { compare, success, failure: Vec::new() });
             }
-            groups.resize(groups.len() + branches.len(), groups.len());
+
+            let end = start + branches.len();
+            // Each branch is tried if the comparisons of the one before it have failed.
             let nest = |later, branch| TxnRequest { failure: vec![RequestOp::Txn(later)], ..branch };
             let txn = branches.into_iter().rev().reduce(nest).expect("a group has a revision");
-            operations.resize(groups.len(), Operation::Txn(txn));
+            groups.resize(end, start);
+            operations.resize(end, Operation::Txn(txn));
         }
         Window { operations, revisions, groups }
     }
@@ -57,10 +61,15 @@ impl<'c> Window<'c> {
     /// The last change that the source has, after these results of the first operations.
     pub fn confirmed(&self, results: Vec<Result<Executed, MoveError>>) -> Result<&'c KeyChange, MoveError> {
         let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let made = results.iter().zip(&self.groups);
-        let mut made: Vec<_> =
-            made.filter_map(|(it, group)| Some((group + it.branch()?, it.revision))).collect();
+        // For each branch that was taken, its index in `revisions` and the revision it has made.
+        let mut made = Vec::new();
+        for (executed, group_start) in results.iter().zip(&self.groups) {
+            if let Some(branch) = executed.branch() {
+                made.push((group_start + branch, executed.revision));
+            }
+        }
         made.sort_unstable();
+
         let expected = self.revisions.iter().map(|changes| changes[0].kv.mod_revision).enumerate();
         let count = expected.zip(&made).take_while(|(expected, found)| expected == *found).count();
         match self.revisions[..count].last().and_then(|changes| changes.last()) {
@@ -84,16 +93,34 @@ impl Executed {
     }
 }
 
+/// The number of revisions in a window. It ends with the first one that deletes a key which it has
+/// created: no comparison tells a key that has come and gone from one that has not come yet.
+fn window_length(revisions: &[&[KeyChange]]) -> usize {
+    let mut created = BTreeSet::new();
+    for (index, changes) in revisions.iter().enumerate() {
+        created.extend(changes.iter().filter(|change| change.kv.version == 1).map(|change| &change.kv.key));
+        if changes.iter().any(|change| change.deleted && created.contains(&change.kv.key)) {
+            return index + 1;
+        }
+    }
+    revisions.len()
+}
+
 /// The number of revisions in the next group.
 fn group_length(revisions: &[&[KeyChange]]) -> usize {
-    let (mut count, mut bytes) = (0, 0);
-    let fitting = revisions.iter().take_while(|changes| {
+    let mut count = 0;
+    let mut bytes = 0;
+    let mut fitting = 0;
+    for changes in revisions {
         count += changes.len();
         // A key is in its request, and in up to three comparisons.
-        bytes += changes.iter().map(|it| it.kv.key.len() * 4 + it.kv.value.len()).sum::<usize>();
-        count <= GROUP_CHANGES_MAX && bytes <= GROUP_BYTES_MAX
-    });
-    fitting.count().max(1)
+        bytes += changes.iter().map(|change| change.kv.key.len() * 4 + change.kv.value.len()).sum::<usize>();
+        if count > GROUP_CHANGES_MAX || bytes > GROUP_BYTES_MAX {
+            break;
+        }
+        fitting += 1;
+    }
+    fitting.max(1)
 }
 
 /// Comparisons that hold after the change `last`, and before the change `next`.
@@ -101,12 +128,18 @@ fn guards(last: Option<&KeyChange>, next: &KeyChange) -> Vec<Compare> {
     use {CompareResult::*, CompareTarget::*};
     let compare =
         |of: &KeyChange, result, target| Compare { range: KeyRange::key(of.kv.key.clone()), result, target };
-    let (result, version) = if next.deleted { (Greater, 0) } else { (Equal, next.kv.version - 1) };
-    let mut guards =
-        vec![compare(next, Less, Mod(next.kv.mod_revision)), compare(next, result, Version(version))];
-    guards.extend(
-        last.map(|last| compare(last, Equal, Mod(if last.deleted { 0 } else { last.kv.mod_revision }))),
-    );
+    let is_not_made = compare(next, Less, Mod(next.kv.mod_revision));
+    let has_version_before = if next.deleted {
+        compare(next, Greater, Version(0))
+    } else {
+        compare(next, Equal, Version(next.kv.version - 1))
+    };
+
+    let mut guards = vec![is_not_made, has_version_before];
+    if let Some(last) = last {
+        let mod_revision = if last.deleted { 0 } else { last.kv.mod_revision };
+        guards.push(compare(last, Equal, Mod(mod_revision)));
+    }
     guards
 }
 

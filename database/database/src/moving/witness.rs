@@ -61,9 +61,11 @@ pub(crate) fn leave<K: Kv>(store: &mut Store<K>, mut new: Witness) -> Result<(),
         if witnesses[place].revision > new.revision {
             return Ok(());
         }
-        new.is_renewed |= witnesses.remove(place).is_renewed;
+        let old = witnesses.remove(place);
+        new.is_renewed |= old.is_renewed;
     } else if witnesses.len() >= WITNESSES_MAX {
-        witnesses.remove(witnesses.iter().rposition(|it| !it.is_renewed).unwrap_or(witnesses.len() - 1));
+        let oldest_failed = witnesses.iter().rposition(|witness| !witness.is_renewed);
+        witnesses.remove(oldest_failed.unwrap_or(witnesses.len() - 1));
     }
     witnesses.insert(0, new);
     store.set_meta(META_WITNESSES, Some(witnesses.to_bytes()));
@@ -145,6 +147,7 @@ impl<H: Host> Leader<'_, H> {
         if own.state.parting().is_some() {
             return Ok(());
         }
+
         let noted = own.state.proofs.recent_witness();
         let mut least = noted;
         if noted.is_none() {
@@ -156,6 +159,7 @@ impl<H: Host> Leader<'_, H> {
             self.catch_up().await?;
             self.confirm_same_history().await?;
         }
+
         let offer = Step::Witness { revision: own.revision, least, holds_history: true };
         let found = self.ask_same_primary(offer).await?.and_then(|primary| primary.asked.witness);
         // An old witness that the primary has not renewed must not become a recent one.
@@ -206,6 +210,7 @@ impl<H: Host> Leader<'_, H> {
         if !state.is_standby || !state.has_last_copy() || was_never_in_step {
             return Ok(());
         }
+
         if !self.has(MoveFlaw::IgnoresWitness) {
             self.source_revision().await?;
         }
@@ -220,6 +225,7 @@ impl<H: Host> Leader<'_, H> {
                 self.advice_for_last_copy()
             )));
         }
+
         if own.state.proofs.recent_witness().is_none() {
             // The note was refused or lost. Without it, the copy would not be saved.
             propose(self.host, self.stage, &[Step::Witnessed(found)]).await?;
