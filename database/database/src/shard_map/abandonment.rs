@@ -48,9 +48,14 @@ impl ShardMap {
         if let Some(stranger) = replicas.difference(members).next() {
             return Err(ShardError::UnknownMember(*stranger));
         }
-        let is_valid = self.is_divided() && !replicas.is_empty();
-        let shard = self.shards.get_mut(rank as usize).filter(|_| is_valid).ok_or(ShardError::NotLost)?;
-        (shard.replicas, shard.target, shard.complete) = (replicas.clone(), replicas, BTreeSet::new());
+        if !self.is_divided() || replicas.is_empty() {
+            return Err(ShardError::NotLost);
+        }
+        let shard = self.shards.get_mut(rank as usize).ok_or(ShardError::NotLost)?;
+
+        shard.replicas = replicas.clone();
+        shard.target = replicas;
+        shard.complete = BTreeSet::new();
         self.planned = index;
         Ok(())
     }

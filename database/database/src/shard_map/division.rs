@@ -22,6 +22,7 @@ const SAMPLE_KEY_BYTES_MAX: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub struct KeySample {
     keys: Vec<Bytes>,
+    /// The bytes of all changes that were added.
     bytes: u64,
     /// The distance between two keys is this power of two.
     distance_log: u32,
@@ -34,7 +35,7 @@ impl KeySample {
         let start = self.bytes;
         self.bytes += (key.len() + change.kv.value.len()) as u64;
         let mut copy = None;
-        while (start..self.bytes).contains(&((self.keys.len() as u64) << self.distance_log)) {
+        while (start..self.bytes).contains(&self.next_offset()) {
             let beginning = || Bytes::copy_from_slice(&key[..key.len().min(SAMPLE_KEY_BYTES_MAX)]);
             self.keys.push(copy.get_or_insert_with(beginning).clone());
             if self.keys.len() == SAMPLE_KEYS_MAX {
@@ -42,6 +43,11 @@ impl KeySample {
                 self.distance_log += 1;
             }
         }
+    }
+
+    /// The place among all bytes at which the next key is taken.
+    fn next_offset(&self) -> u64 {
+        (self.keys.len() as u64) << self.distance_log
     }
 }
 
@@ -60,16 +66,19 @@ impl Division {
         if !(1..members.len()).contains(&count) {
             return None;
         }
+
         let pieces = placement::pieces(&[sample.bytes], members.len(), count)[0];
         let mut keys = sample.keys.clone();
         keys.sort_unstable();
         let step = (keys.len() / (pieces * SAMPLES_PER_PIECE)).max(1);
         let keys: Vec<Bytes> = keys.into_iter().step_by(step).skip(1).collect();
         let cuts = placement::cut(&Bytes::new(), sample.bytes, &keys, pieces);
+
         let loads: Vec<Load> = cuts.iter().map(|(_, bytes)| Load::new(*bytes, 0, BTreeSet::new())).collect();
         let zones = members.iter().map(|member| (*member, String::new())).collect();
         let targets = placement::place(&loads, &zones, count, None);
-        Some(Division { copies, shards: cuts.into_iter().map(|(start, _)| start).zip(targets).collect() })
+        let starts = cuts.into_iter().map(|(start, _)| start);
+        Some(Division { copies, shards: starts.zip(targets).collect() })
     }
 
     /// A known bug, switched on by tests: each member puts itself in the place of another one, so

@@ -78,7 +78,9 @@ impl Intents {
     /// Takes off the seconds that have passed since the entry `after`, unless that is done already.
     pub(crate) fn elapse(&mut self, index: Index, after: Index, seconds: u64) {
         if after == self.counted {
-            self.away.values_mut().for_each(|left| *left = left.saturating_sub(seconds));
+            for left in self.away.values_mut() {
+                *left = left.saturating_sub(seconds);
+            }
             self.counted = index;
         }
     }

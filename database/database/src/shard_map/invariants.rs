@@ -48,12 +48,15 @@ impl ShardMap {
             first.is_some_and(|start| start.is_empty()),
             "expected a first shard at the empty key, found {first:?}"
         );
-        for (shard, next) in self.shards.iter().zip(&self.shards[1..]) {
-            let (start, next) = (&shard.start, &next.start);
+        for [shard, next] in self.shards.array_windows() {
+            let start = &shard.start;
+            let next = &next.start;
             assert!(start < next, "expected a shard that begins after {start:?}, found one at {next:?}");
         }
-        let named = self.shards.iter().find(|shard| !self.is_divided() && !shard.target.is_empty());
-        assert!(named.is_none(), "expected no targets in a whole keyspace, found {named:?}");
+        if !self.is_divided() {
+            let named = self.shards.iter().find(|shard| !shard.target.is_empty());
+            assert!(named.is_none(), "expected no targets in a whole keyspace, found {named:?}");
+        }
     }
 }
 

@@ -65,6 +65,7 @@ pub enum Aim {
 }
 
 impl Aim {
+    /// The place in [`Sizes`] of the bytes that this aim goes by.
     fn when(self) -> usize {
         if self == Room { NOW } else { PEAK }
     }
@@ -117,7 +118,9 @@ pub struct Piece {
     pub replicas: BTreeSet<NodeId>,
     /// Its places so far. Those that are not among the members of the layout are lost.
     pub target: BTreeSet<NodeId>,
+    /// Whether it has no sound replica from which to copy.
     pub lacks_source: bool,
+    /// Whether half of its replicas or more are absent.
     pub lacks_majority: bool,
     pub has_one_copy: bool,
     /// Whether an operator has chosen its places.
@@ -128,16 +131,36 @@ pub struct Piece {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Move {
     pub rank: usize,
+    /// `None` for a further copy.
     pub from: Option<usize>,
     pub to: usize,
+}
+
+/// An aim that a shard misses, with the moves of which one would serve it.
+pub(super) struct Need {
+    pub aim: Aim,
+    pub moves: Vec<Move>,
+}
+
+/// A copy that is missing, or that has to leave its member.
+struct WantedCopy {
+    rank: usize,
+    aim: Aim,
+    from: Option<usize>,
+    /// The number of copies that the shard has before this one; all of them for an evacuation.
+    found: usize,
 }
 
 /// A placement in the making.
 #[derive(Clone, Default)]
 pub struct Layout {
+    /// The members, by ascending id.
     pub(super) shares: Vec<Share>,
+    /// The shards, by rank.
     pub(super) pieces: Vec<Piece>,
+    /// For each shard, the places in `shares` of the members that hold it after the moves.
     pub(super) targets: Vec<Vec<usize>>,
+    /// The moves so far, the oldest first.
     pub(super) moves: Vec<Move>,
     pub(super) flaw: Option<ShardFlaw>,
     /// Whether a zone has no member that takes shards now. See [`Layout::is_spare_in_vain`].
@@ -155,8 +178,11 @@ pub struct Layout {
 pub(super) struct Share {
     pub id: NodeId,
     pub member: Member,
+    /// The shards whose targets have this member.
     pub ranks: BTreeSet<usize>,
+    /// The changes of these shards in a second.
     pub changes: i128,
+    /// The bytes at which it is full; never 0.
     quota: i128,
     bytes: Sizes,
     /// The bytes above which it is tight.
@@ -183,30 +209,35 @@ impl Share {
 
 impl Layout {
     pub fn new(pieces: Vec<Piece>, members: BTreeMap<NodeId, Member>, copies: usize) -> Layout {
-        let quotas = members.values().map(|member| member.quota_bytes).filter(|quota| *quota > 0);
-        let least = quotas.map(|quota| quota / 64 / (pieces.len() as u64 + 1)).fold(PEAK_BYTES_MIN, u64::min);
-        let sizes = pieces.iter().map(|piece| [piece.bytes, piece.peak_bytes.max(piece.bytes).max(least)]);
-        let sizes = Vec::from_iter(sizes.map(|both| both.map(|bytes| i128::from(bytes.clamp(1, BYTES_MAX)))));
+        let sizes = sizes_of(&pieces, &members);
         let total = [NOW, PEAK].map(|when| sizes.iter().map(|sizes| sizes[when]).sum::<i128>());
+
         // A member without a quota is never more than half full.
         let unlimited = (2 * total[PEAK]).max(QUOTA_ASSUMED.into());
-        let quota = |it: &Member| match it.limit_bytes() {
+        let quota_of = |member: &Member| match member.limit_bytes() {
             0 => unlimited,
-            limit if it.quota_bytes == 0 => unlimited.min(limit.into()),
+            limit if member.quota_bytes == 0 => unlimited.min(limit.into()),
             limit => limit.into(),
         };
-        let room: i128 = members.values().filter(|member| !member.is_leaving).map(quota).sum();
-        let mean = total.map(|bytes| bytes * copies.min(members.len()) as i128 * FULL / room.max(1));
-        let tight = mean.map(|mean| (FULL - (FULL - mean) * FREE_PERCENT_MIN / 100).clamp(TIGHT, FILL_MAX));
-        let (targets, tolerance) = (vec![Vec::new(); pieces.len()], GAP_MIN.max(mean[PEAK] / 5));
+        let room: i128 = members.values().filter(|member| !member.is_leaving).map(quota_of).sum();
+        let mean_fill = total.map(|bytes| bytes * copies.min(members.len()) as i128 * FULL / room.max(1));
+        let tight_fill =
+            mean_fill.map(|mean| (FULL - (FULL - mean) * FREE_PERCENT_MIN / 100).clamp(TIGHT, FILL_MAX));
+
+        let targets = vec![Vec::new(); pieces.len()];
+        let tolerance = GAP_MIN.max(mean_fill[PEAK] / 5);
         let mut layout = Layout { pieces, targets, sizes, copies, tolerance, ..Layout::default() };
         for (id, member) in members {
-            let (quota, bound) = (quota(&member), tight.map(|fill| quota(&member) * fill / FULL));
+            let quota = quota_of(&member);
+            let bound = tight_fill.map(|fill| quota * fill / FULL);
             layout.shares.push(Share { id, member, quota, bound, ..Share::default() });
         }
+
         for rank in layout.ranks() {
             for id in layout.pieces[rank].target.clone() {
-                layout.shift(rank, None, layout.shares.binary_search_by_key(&id, |share| share.id).ok());
+                if let Ok(at) = layout.shares.binary_search_by_key(&id, |share| share.id) {
+                    layout.shift(rank, None, Some(at));
+                }
             }
         }
         layout
@@ -216,76 +247,147 @@ impl Layout {
     /// no room for more. A `leader` gets less, but nothing moves only because it has changed.
     pub fn spread(mut self, leader: Option<NodeId>, last: Aim) -> Vec<BTreeSet<NodeId>> {
         self.precision = self.sizes.iter().map(|sizes| sizes[PEAK]).max();
-        for rank in Vec::from_iter(self.ranks().filter(|rank| self.targets[*rank].len() > self.copies)) {
-            self.targets[rank].clone().into_iter().for_each(|at| self.shift(rank, Some(at), None));
+        // A shard with too many copies is placed anew.
+        for rank in self.ranks() {
+            if self.targets[rank].len() > self.copies {
+                for at in self.targets[rank].clone() {
+                    self.shift(rank, Some(at), None);
+                }
+            }
         }
-        let under = |leader, moves_max| self.clone().sparing(leader).improved(last, moves_max);
-        let holders = self.shares.iter().filter(|share| leader.is_some() && !share.ranks.is_empty());
-        let mut formers = holders.map(|share| Some(share.id)).chain([None]).map(|former| under(former, 1));
-        let best = formers.find(|layout| layout.moves.is_empty());
-        let best = best.or_else(|| Some(under(leader, usize::MAX)).filter(Layout::is_roomy));
-        let best = best.unwrap_or_else(|| under(None, usize::MAX));
+        let best = self.best_under(leader, last);
         best.ranks().map(|rank| best.target(rank)).collect()
+    }
+
+    /// The improved layout, which spares the leader if there is room for that.
+    fn best_under(&self, leader: Option<NodeId>, last: Aim) -> Layout {
+        let under = |leader, moves_max| self.clone().sparing(leader).improved(last, moves_max);
+
+        // Nothing moves if nothing would under some former leader, or without one.
+        let mut former_leaders = Vec::new();
+        if leader.is_some() {
+            let holders = self.shares.iter().filter(|share| !share.ranks.is_empty());
+            former_leaders.extend(holders.map(|share| Some(share.id)));
+        }
+        former_leaders.push(None);
+        for former in former_leaders {
+            let layout = under(former, 1);
+            if layout.moves.is_empty() {
+                return layout;
+            }
+        }
+
+        let layout = under(leader, usize::MAX);
+        if layout.is_roomy() { layout } else { under(None, usize::MAX) }
     }
 
     /// Counts the leader's work for the log as bytes, unless room matters more than speed.
     pub(super) fn sparing(mut self, leader: Option<NodeId>) -> Layout {
         let total: i128 = self.sizes.iter().map(|sizes| sizes[PEAK]).sum();
-        let work = total * (self.shares.len() as i128 - 1) / LOG_WORK_DIVISOR * i128::from(self.is_roomy());
-        self.shares.iter_mut().filter(|share| Some(share.id) == leader).for_each(|it| it.log_work = work);
+        let others = self.shares.len() as i128 - 1;
+        let work = if self.is_roomy() { total * others / LOG_WORK_DIVISOR } else { 0 };
+        if let Some(share) = self.shares.iter_mut().find(|share| Some(share.id) == leader) {
+            share.log_work = work;
+        }
         self
     }
 
     /// Makes the moves for the aims up to `last`, but none by size once there are `moves_max`.
     pub(super) fn improved(mut self, last: Aim, moves_max: usize) -> Layout {
-        // A zone is given up only for bytes that are there, and the last but one as a last resort.
-        let tries = [(last, 0), (Room, self.copies as i128 - 2), (Room, i128::MAX)];
-        let by_size = |it: &Self| tries.into_iter().find_map(|(last, most)| it.move_by_size(last, most));
-        let mut made = None;
-        while made.replace(self.moves.len()) != made {
+        loop {
+            let made = self.moves.len();
             self.complete();
-            for rank in self.ranks().filter(|_| last >= Zones) {
-                self.make(self.best(self.moves_apart(rank).filter(|it| self.is_worthwhile(*it, last))));
+            if last >= Zones {
+                for rank in self.ranks() {
+                    let moves = self.moves_apart(rank).filter(|it| self.is_worthwhile(*it, last));
+                    if let Some(best) = self.best(moves) {
+                        self.make(best);
+                    }
+                }
             }
-            while self.moves.len() < moves_max && self.make(by_size(&self)) {}
+            while self.moves.len() < moves_max
+                && let Some(next) = self.next_move_by_size(last)
+            {
+                self.make(next);
+            }
+            if self.moves.len() == made {
+                return self;
+            }
         }
-        self
+    }
+
+    /// A zone is given up only for bytes that are there, and the last but one as a last resort.
+    fn next_move_by_size(&self, last: Aim) -> Option<Move> {
+        self.move_by_size(last, 0)
+            .or_else(|| self.move_by_size(Room, self.copies as i128 - 2))
+            .or_else(|| self.move_by_size(Room, i128::MAX))
     }
 
     /// Makes the missing copies, first where there are fewest. Then it empties the leaving members.
     fn complete(&mut self) {
-        let mut ranks = Vec::from_iter(self.ranks().filter(|rank| !self.pieces[*rank].lacks_source));
-        // The light shards come last, to even out the differences that the heavy ones leave.
-        ranks.sort_by_key(|rank| Reverse((self.shared_changes(*rank), self.sizes[*rank][PEAK])));
-        let (mut wanted, mut failures, copies) = (Vec::new(), 0, self.copies.min(self.shares.len()));
-        for rank in ranks {
-            wanted.extend((self.targets[rank].len()..copies).map(|found| (found, Copies, rank, None)));
-            let leavers = self.targets[rank].iter().filter(|at| self.shares[**at].member.is_leaving);
-            wanted.extend(leavers.map(|at| (copies, Evacuation, rank, Some(*at))));
-        }
-        // A command needs all copies, so their order is free.
-        wanted.sort_by_key(|(found, ..)| self.precision.map_or(*found, |_| 0));
-        for (_, aim, rank, from) in wanted {
+        let mut failed_searches = 0;
+        for WantedCopy { rank, aim, from, .. } in self.wanted_copies() {
             let moves = Vec::from_iter(self.moves_of(rank, from).filter(|it| self.is_welcome(*it, aim)));
-            let is_made = self.make(self.best(moves.iter().copied().filter(|it| self.has_room(*it))));
+            if let Some(best) = self.best(moves.iter().copied().filter(|it| self.has_room(*it))) {
+                self.make(best);
+                continue;
+            }
+
             // To make way for a copy that can wait would only turn other copies into spare ones.
-            if !is_made && failures < FAILED_SEARCHES_MAX && !moves.is_empty() && !self.can_wait(rank) {
-                failures += usize::from(!moves.into_iter().any(|it| self.make_way_for(it, aim)));
+            if failed_searches < FAILED_SEARCHES_MAX && !moves.is_empty() && !self.can_wait(rank) {
+                let is_made = moves.into_iter().any(|wanted| self.make_way_for(wanted, aim));
+                if !is_made {
+                    failed_searches += 1;
+                }
             }
         }
     }
 
+    /// The copies for the first two aims, in the order in which they are placed.
+    fn wanted_copies(&self) -> Vec<WantedCopy> {
+        let mut ranks = Vec::from_iter(self.ranks().filter(|rank| !self.pieces[*rank].lacks_source));
+        // The light shards come last, to even out the differences that the heavy ones leave.
+        ranks.sort_by_key(|rank| Reverse((self.shared_changes(*rank), self.sizes[*rank][PEAK])));
+
+        let copies = self.copies.min(self.shares.len());
+        let mut wanted = Vec::new();
+        for rank in ranks {
+            for found in self.targets[rank].len()..copies {
+                wanted.push(WantedCopy { rank, aim: Copies, from: None, found });
+            }
+            for &at in &self.targets[rank] {
+                if self.shares[at].member.is_leaving {
+                    wanted.push(WantedCopy { rank, aim: Evacuation, from: Some(at), found: copies });
+                }
+            }
+        }
+
+        // A command needs all copies, so their order is free.
+        if self.precision.is_none() {
+            wanted.sort_by_key(|copy| copy.found);
+        }
+        wanted
+    }
+
     /// Makes a move if other shards can leave its receiver. Those with room may have this shard.
     fn make_way_for(&mut self, wanted: Move, aim: Aim) -> bool {
-        let (made, taker) = (self.moves.len(), &self.shares[wanted.to]);
-        let mut others = Vec::from_iter(taker.ranks.iter().copied().filter(|_| !taker.member.is_leaving));
-        others.retain(|rank| !self.pieces[*rank].lacks_source && !self.pieces[*rank].lacks_majority);
+        let taker = &self.shares[wanted.to];
+        if taker.member.is_leaving {
+            return false;
+        }
+        let mut others = Vec::from_iter(taker.ranks.iter().copied().filter(|rank| !self.is_stuck(*rank)));
         others.sort_by_key(|rank| (self.pieces[*rank].is_pinned, Reverse(self.sizes[*rank][NOW])));
+
+        let made = self.moves.len();
         for rank in others {
             let moves = self.moves_of(rank, Some(wanted.to));
-            self.make(self.best(moves.filter(|it| self.is_welcome(*it, aim) && self.has_room(*it))));
+            if let Some(best) = self.best(moves.filter(|it| self.is_welcome(*it, aim) && self.has_room(*it)))
+            {
+                self.make(best);
+            }
             if self.has_room(wanted) {
-                return self.make(Some(wanted));
+                self.make(wanted);
+                return true;
             }
         }
         self.keep_moves(made);
@@ -297,110 +399,153 @@ impl Layout {
     pub(super) fn move_by_size(&self, last: Aim, neighbours_max: i128) -> Option<Move> {
         let mut members = Vec::from_iter(self.shares.iter().enumerate());
         members.sort_by_cached_key(|(_, share)| share.fill(self.level(share, Balance, false)));
+
         let givers = members.iter().rev().filter(|(_, share)| last == Balance || share.is_tight());
-        let mut pairs = givers.flat_map(|giver| members.iter().map(move |taker| (*giver, *taker)));
-        pairs.find_map(|((from, giver), (to, taker))| {
-            let gap = self.gap(giver, taker, Room).max(self.gap(giver, taker, RoomAtPeak));
-            let is_uneven = gap > GAP_MIN || self.precision.is_some() || self.flaw.is_some();
-            let ranks = is_uneven.then(|| giver.ranks.difference(&taker.ranks))?;
-            let moves = ranks.map(|&rank| Move { rank, from: Some(from), to });
-            let may_crowd = |it: &Move| self.neighbours(it.rank, to, it.from) <= neighbours_max;
-            let moves = moves.filter(|it| may_crowd(it) || self.crowding(*it) <= 0);
-            self.best(moves.filter(|it| self.is_worthwhile(*it, last)))
-        })
+        for &(from, giver) in givers {
+            for &(to, taker) in &members {
+                let gap = self.gap(giver, taker, Room).max(self.gap(giver, taker, RoomAtPeak));
+                let is_uneven = gap > GAP_MIN || self.precision.is_some() || self.flaw.is_some();
+                if !is_uneven {
+                    continue;
+                }
+                let ranks = giver.ranks.difference(&taker.ranks);
+                let moves = ranks.map(|&rank| Move { rank, from: Some(from), to });
+                let may_crowd = |it: &Move| self.neighbours(it.rank, to, it.from) <= neighbours_max;
+                let moves = moves.filter(|it| may_crowd(it) || self.crowding(*it) <= 0);
+                if let Some(best) = self.best(moves.filter(|it| self.is_worthwhile(*it, last))) {
+                    return Some(best);
+                }
+            }
+        }
+        None
     }
 
     /// The measure: the change that a move makes to the figure of each aim after the first two.
-    fn effect(&self, it: Move) -> [(Aim, i128); 4] {
+    fn effect(&self, the_move: Move) -> [(Aim, i128); 4] {
         let change = |aim: Aim, at: usize, is_taker| {
             let share = &self.shares[at];
             let bound = if aim == Balance { 0 } else { share.bound[aim.when()] };
             // A sum of such squares is least when the fills are equal.
             let square = |bytes: i128| ((bytes - bound).max(0).pow(2) << 12) / share.quota;
-            let (bytes, size) = (self.level(share, aim, is_taker), self.sizes[it.rank][aim.when()]);
+            let bytes = self.level(share, aim, is_taker);
+            let size = self.sizes[the_move.rank][aim.when()];
             square(if is_taker { bytes + size } else { bytes - size }) - square(bytes)
         };
         [Room, RoomAtPeak, Zones, Balance].map(|aim| match aim {
-            Zones => (aim, self.crowding(it)),
+            Zones => (aim, self.crowding(the_move)),
             Room | RoomAtPeak if self.flaw == Some(ShardFlaw::PlannerPrefersZones) => (aim, 0),
-            _ => (aim, change(aim, it.to, true) + it.from.map_or(0, |at| change(aim, at, false))),
+            _ => (aim, change(aim, the_move.to, true) + the_move.from.map_or(0, |at| change(aim, at, false))),
         })
     }
 
     /// The move to a most reliable member that lowers the measure most, and copies least. It leaves
     /// all copies in one zone only if there is no other.
     fn best(&self, moves: impl Iterator<Item = Move>) -> Option<Move> {
-        moves.min_by_key(|it| {
-            let ([needs @ .., balance], taker) = (self.effect(*it), &self.shares[it.to]);
-            let (held, changes) = (|at| i8::from(self.holds(at, it.rank)), self.shared_changes(it.rank));
-            let gap = taker.changes - it.from.map_or(0, |at| self.shares[at].changes - changes);
-            let copies = it.from.map_or(0, held) - held(it.to);
-            let is_one_zone = self.neighbours(it.rank, it.to, it.from) + 1 >= self.copies as i128;
-            (taker.member.takes, is_one_zone, needs, copies, gap.saturating_mul(changes), balance)
+        // In this key, an earlier part outweighs all later ones.
+        moves.min_by_key(|&Move { rank, from, to }| {
+            let taker = &self.shares[to];
+            let is_one_zone = self.neighbours(rank, to, from) + 1 >= self.copies as i128;
+            let [effect_on_needs @ .., effect_on_balance] = self.effect(Move { rank, from, to });
+
+            let held = |at| i8::from(self.holds(at, rank));
+            let further_copies = from.map_or(0, held) - held(to);
+
+            let changes = self.shared_changes(rank);
+            let load_gap = taker.changes - from.map_or(0, |at| self.shares[at].changes - changes);
+            let effect_on_load = load_gap.saturating_mul(changes);
+
+            (
+                taker.member.takes,
+                is_one_zone,
+                effect_on_needs,
+                further_copies,
+                effect_on_load,
+                effect_on_balance,
+            )
         })
     }
 
     /// Whether a replica may move, and lowers the measure by enough to be copied for that.
-    fn is_worthwhile(&self, it: Move, last: Aim) -> bool {
-        let first = self.effect(it).into_iter().find(|(_, change)| *change != 0);
-        let (Some((aim, change)), Some(from)) = (first, it.from) else { return false };
-        let (giver, taker) = (&self.shares[from], &self.shares[it.to]);
-        let (size, gap) = (self.sizes[it.rank][aim.when()], self.gap(giver, taker, aim));
+    fn is_worthwhile(&self, the_move: Move, last: Aim) -> bool {
+        let Some(from) = the_move.from else { return false };
+        // The most important aim that it touches decides.
+        let Some((aim, change)) = self.effect(the_move).into_iter().find(|(_, change)| *change != 0) else {
+            return false;
+        };
+
+        let giver = &self.shares[from];
+        let taker = &self.shares[the_move.to];
+        let size = self.sizes[the_move.rank][aim.when()];
+        let gap = self.gap(giver, taker, aim);
         // The gap shrinks by this much, and may then open on the other side.
         let shrinks = giver.fill(size) + taker.fill(size);
         let narrows = taker.fill(size) < gap && shrinks <= gap + gap / 2;
-        let is_cheap = taker.is_receiving || taker.ranks.is_empty() || self.holds(it.to, it.rank);
+        let is_cheap = taker.is_receiving || taker.ranks.is_empty() || self.holds(the_move.to, the_move.rank);
         let is_enough = match (aim, self.precision) {
-            (Zones, _) => self.leaves_margin(it),
+            (Zones, _) => self.leaves_margin(the_move),
             (Balance, None) => narrows && gap > self.tolerance && shrinks >= gap / 256,
             (Balance, Some(largest)) => is_cheap || gap > self.tolerance.min(taker.fill(largest) + 1),
-            _ => narrows && gap > GAP_MIN * (1 + self.crowding(it).clamp(0, 1)),
+            _ => narrows && gap > GAP_MIN * (1 + self.crowding(the_move).clamp(0, 1)),
         };
+
         let is_restless = aim == Balance && gap > 0 && self.flaw == Some(ShardFlaw::PlannerOvershoots);
-        aim <= last && ((change < 0 && is_enough) || is_restless) && self.may_make(it, aim)
+        aim <= last && ((change < 0 && is_enough) || is_restless) && self.may_make(the_move, aim)
     }
 
     /// Whether a replica may move for a reason that the measure does not know, zones aside.
-    pub(super) fn is_harmless(&self, it: Move) -> bool {
-        self.may_make(it, Balance) && self.leaves_margin(it) && self.effect(it)[0] <= (Room, 0)
+    pub(super) fn is_harmless(&self, the_move: Move) -> bool {
+        if !self.may_make(the_move, Balance) || !self.leaves_margin(the_move) {
+            return false;
+        }
+        let [(_, effect_on_room), ..] = self.effect(the_move);
+        effect_on_room <= 0
     }
 
-    fn may_make(&self, it: Move, aim: Aim) -> bool {
-        let is_stuck = self.pieces[it.rank].lacks_source || self.pieces[it.rank].lacks_majority;
-        let is_down = it.from.is_some_and(|at| self.shares[at].member.takes == Takes::Never);
-        !is_stuck && !is_down && !self.is_pinned(it, aim) && self.is_welcome(it, aim) && self.has_room(it)
+    fn may_make(&self, the_move: Move, aim: Aim) -> bool {
+        let is_down = the_move.from.is_some_and(|at| self.shares[at].member.takes == Takes::Never);
+        !self.is_stuck(the_move.rank)
+            && !is_down
+            && !self.is_pinned(the_move, aim)
+            && self.is_welcome(the_move, aim)
+            && self.has_room(the_move)
     }
 
+    /// Whether a shard is in no state to be moved for anything but its own repair.
+    fn is_stuck(&self, rank: usize) -> bool {
+        self.pieces[rank].lacks_source || self.pieces[rank].lacks_majority
+    }
+
+    /// Whether a pin forbids a move. It yields to the first two aims, and to a nearly full member.
     pub(super) fn is_pinned(&self, Move { rank, from, .. }: Move, aim: Aim) -> bool {
         self.pieces[rank].is_pinned && aim >= Room && !from.is_some_and(|at| self.shares[at].is_nearly_full())
     }
 
-    pub(super) fn is_welcome(&self, it: Move, aim: Aim) -> bool {
-        self.is_taken(it, aim) && !self.is_spare_in_vain(it)
+    pub(super) fn is_welcome(&self, the_move: Move, aim: Aim) -> bool {
+        self.is_taken(the_move, aim) && !self.is_spare_in_vain(the_move)
     }
 
     /// Whether the receiver takes a shard for an aim, whatever its size.
-    pub(super) fn is_taken(&self, it: Move, aim: Aim) -> bool {
-        let piece = &self.pieces[it.rank];
-        let found = self.targets[it.rank].len();
+    pub(super) fn is_taken(&self, the_move: Move, aim: Aim) -> bool {
+        let piece = &self.pieces[the_move.rank];
+        let found = self.targets[the_move.rank].len();
         let last_resort = match aim {
             Copies if piece.lacks_majority && found <= self.copies / 2 => Takes::ForMajority,
             Copies if piece.has_one_copy && found <= 1 => Takes::ForMajority,
             Copies => Takes::IfNeeded,
-            Room if it.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
+            Room if the_move.from.is_some_and(|at| self.shares[at].is_nearly_full()) => Takes::IfNeeded,
             _ => Takes::Always,
         };
-        self.shares[it.to].member.takes <= last_resort
+        self.shares[the_move.to].member.takes <= last_resort
     }
 
     /// Whether a copy costs more than it is worth. While a zone is out, the others may lack the
     /// room for its copies, and full members take no puts. So a shard that has its majority gets a
     /// further copy in one of its zones only at a member that stays far from full.
-    pub(super) fn is_spare_in_vain(&self, it: Move) -> bool {
-        let taker = &self.shares[it.to];
-        self.can_wait(it.rank)
-            && self.neighbours(it.rank, it.to, it.from) > 0
-            && taker.fill(taker.bytes[PEAK] + self.sizes[it.rank][PEAK]) > TIGHT - MARGIN
+    pub(super) fn is_spare_in_vain(&self, the_move: Move) -> bool {
+        let taker = &self.shares[the_move.to];
+        self.can_wait(the_move.rank)
+            && self.neighbours(the_move.rank, the_move.to, the_move.from) > 0
+            && taker.fill(taker.bytes[PEAK] + self.sizes[the_move.rank][PEAK]) > TIGHT - MARGIN
     }
 
     /// Whether a shard can do with its majority until a zone that is out returns.
@@ -413,7 +558,8 @@ impl Layout {
     pub(super) fn shed(&mut self, may_shed: impl Fn(usize) -> bool) -> BTreeSet<NodeId> {
         let mut givers = BTreeSet::new();
         for at in 0..self.shares.len() {
-            let mut ranks = Vec::from_iter(self.shares[at].ranks.iter().copied().filter(|it| may_shed(*it)));
+            let mut ranks =
+                Vec::from_iter(self.shares[at].ranks.iter().copied().filter(|rank| may_shed(*rank)));
             ranks.sort_by_key(|rank| Reverse(self.sizes[*rank][NOW]));
             for rank in ranks {
                 let giver = &self.shares[at];
@@ -431,8 +577,10 @@ impl Layout {
     /// A replica needs no further room, unless it has just made way for another.
     fn has_room(&self, Move { rank, to, .. }: Move) -> bool {
         let taker = &self.shares[to];
-        (!taker.member.lacks_room && taker.fill(taker.bytes[NOW] + self.sizes[rank][NOW]) <= FILL_MAX)
-            || (self.holds(to, rank) && !self.moves.iter().any(|it| (it.rank, it.from) == (rank, Some(to))))
+        let fits =
+            !taker.member.lacks_room && taker.fill(taker.bytes[NOW] + self.sizes[rank][NOW]) <= FILL_MAX;
+        let has_made_way = || self.moves.iter().any(|made| made.rank == rank && made.from == Some(to));
+        fits || (self.holds(to, rank) && !has_made_way())
     }
 
     fn leaves_margin(&self, Move { rank, to, .. }: Move) -> bool {
@@ -446,34 +594,41 @@ impl Layout {
     /// The number of first moves whose receivers have room before any old replica is dropped.
     pub(super) fn first_stage(&self) -> usize {
         let mut stored = BTreeMap::<usize, i128>::new();
-        let fits = |&&Move { rank, to, .. }: &&Move| {
-            let (taker, size) = (&self.shares[to], |rank: usize| self.sizes[rank][NOW]);
+        for (count, &Move { rank, to, .. }) in self.moves.iter().enumerate() {
+            let taker = &self.shares[to];
+            let size = |rank: usize| self.sizes[rank][NOW];
             let has = |rank: &usize| self.holds(to, *rank) || self.pieces[*rank].target.contains(&taker.id);
+            if has(&rank) {
+                continue;
+            }
             let bytes = stored.entry(to).or_insert_with(|| self.ranks().filter(has).map(size).sum());
-            *bytes += if has(&rank) { 0 } else { size(rank) };
-            has(&rank) || taker.fill(*bytes) <= FILL_MAX
-        };
-        self.moves.iter().take_while(fits).count()
+            *bytes += size(rank);
+            if taker.fill(*bytes) > FILL_MAX {
+                return count;
+            }
+        }
+        self.moves.len()
     }
 
-    /// Returns whether there is a move.
-    pub(super) fn make(&mut self, it: Option<Move>) -> bool {
-        let Some(it) = it else { return false };
-        self.shares[it.to].is_receiving |= !self.holds(it.to, it.rank);
-        self.shift(it.rank, it.from, Some(it.to));
-        self.moves.push(it);
-        true
+    pub(super) fn make(&mut self, the_move: Move) {
+        self.shares[the_move.to].is_receiving |= !self.holds(the_move.to, the_move.rank);
+        self.shift(the_move.rank, the_move.from, Some(the_move.to));
+        self.moves.push(the_move);
     }
 
     /// Takes back all moves but the first ones.
     pub(super) fn keep_moves(&mut self, count: usize) {
-        self.moves.split_off(count).iter().rev().for_each(|it| self.shift(it.rank, Some(it.to), it.from));
+        for Move { rank, from, to } in self.moves.split_off(count).into_iter().rev() {
+            self.shift(rank, Some(to), from);
+        }
     }
 
+    /// Takes a shard from one member and gives it to another, without recording a move.
     fn shift(&mut self, rank: usize, from: Option<usize>, to: Option<usize>) {
         self.targets[rank].retain(|at| Some(*at) != from);
         self.targets[rank].extend(to);
-        for (at, sign) in from.map(|at| (at, -1)).into_iter().chain(to.map(|at| (at, 1))) {
+        for (at, sign) in [(from, -1), (to, 1)] {
+            let Some(at) = at else { continue };
             let share = &mut self.shares[at];
             share.bytes = [NOW, PEAK].map(|when| share.bytes[when] + sign * self.sizes[rank][when]);
             share.changes += sign * i128::from(self.pieces[rank].changes);
@@ -496,7 +651,7 @@ impl Layout {
         others.map(move |to| Move { rank, from, to })
     }
 
-    /// Those that leave fewer of its copies in one zone.
+    /// The moves of a shard that leave fewer of its copies in one zone.
     fn moves_apart(&self, rank: usize) -> impl Iterator<Item = Move> {
         let crowded = self.targets[rank].iter().filter(move |at| self.neighbours(rank, **at, Some(**at)) > 0);
         let moves = crowded.flat_map(move |at| self.moves_of(rank, Some(*at)));
@@ -504,16 +659,21 @@ impl Layout {
     }
 
     /// The most important aim that a shard misses now, with the moves for it. The balance is none.
-    pub(super) fn need(&self, rank: usize) -> Option<(Aim, Vec<Move>)> {
+    pub(super) fn need(&self, rank: usize) -> Option<Need> {
         let target = &self.targets[rank];
         let find = |is: fn(&Share) -> bool| target.iter().copied().find(|at| is(&self.shares[*at]));
-        let (aim, from) = match (find(|it| it.member.is_leaving), find(|it| it.bytes[NOW] > it.bound[NOW])) {
-            _ if target.len() < self.copies => (Copies, None),
-            (from @ Some(_), _) => (Evacuation, from),
-            (_, from @ Some(_)) => (Room, from),
-            _ => return Some((Zones, Vec::from_iter(self.moves_apart(rank)))).filter(|it| !it.1.is_empty()),
-        };
-        Some((aim, self.moves_of(rank, from).collect()))
+        let need = |aim, from| Some(Need { aim, moves: self.moves_of(rank, from).collect() });
+        if target.len() < self.copies {
+            return need(Copies, None);
+        }
+        if let Some(leaver) = find(|share| share.member.is_leaving) {
+            return need(Evacuation, Some(leaver));
+        }
+        if let Some(tight) = find(|share| share.bytes[NOW] > share.bound[NOW]) {
+            return need(Room, Some(tight));
+        }
+        let moves = Vec::from_iter(self.moves_apart(rank));
+        (!moves.is_empty()).then_some(Need { aim: Zones, moves })
     }
 
     /// The change that a move makes to the number of pairs of copies that share a zone.
@@ -524,7 +684,10 @@ impl Layout {
     /// The number of copies of a shard in a member's zone, apart from the one at `ignored`.
     fn neighbours(&self, rank: usize, member: usize, ignored: Option<usize>) -> i128 {
         let zone = &self.shares[member].member.zone;
-        let others = self.targets[rank].iter().filter(|at| Some(**at) != ignored && !zone.is_empty());
+        if zone.is_empty() {
+            return 0;
+        }
+        let others = self.targets[rank].iter().filter(|at| Some(**at) != ignored);
         others.filter(|at| self.shares[**at].member.zone == *zone).count() as i128
     }
 
@@ -534,7 +697,7 @@ impl Layout {
 
     /// A command shares the changes out. The planner waits until a load has lasted.
     fn shared_changes(&self, rank: usize) -> i128 {
-        self.precision.map_or(0, |_| self.pieces[rank].changes.into())
+        if self.precision.is_some() { self.pieces[rank].changes.into() } else { 0 }
     }
 
     /// The bytes of a member for an aim. The planner counts the log only against a receiver, so
@@ -552,6 +715,19 @@ impl Layout {
     fn is_roomy(&self) -> bool {
         self.shares.iter().all(|share| share.bytes[PEAK] <= share.quota / 2)
     }
+}
+
+/// The sizes with which the pieces count.
+fn sizes_of(pieces: &[Piece], members: &BTreeMap<NodeId, Member>) -> Vec<Sizes> {
+    // The least peak, taken for every shard, adds up to at most a 64th of any quota.
+    let quotas = members.values().map(|member| member.quota_bytes).filter(|quota| *quota > 0);
+    let peak_min = quotas.map(|quota| quota / 64 / (pieces.len() as u64 + 1)).fold(PEAK_BYTES_MIN, u64::min);
+
+    let sizes = pieces.iter().map(|piece| {
+        let peak = piece.peak_bytes.max(piece.bytes).max(peak_min);
+        [piece.bytes, peak].map(|bytes| i128::from(bytes.clamp(1, BYTES_MAX)))
+    });
+    sizes.collect()
 }
 
 /// Whether a zone has members, and none that serves. Each item has a member's zone, and whether it

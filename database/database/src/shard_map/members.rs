@@ -15,24 +15,32 @@ impl ShardMap {
     /// When no other replica of some shard is known to have all that has left the log.
     pub fn check_removal(&self, member: NodeId) -> Result<(), ShardError> {
         let needed = self.shards.iter().position(|shard| is_last(member, &shard.replicas, &shard.complete));
-        needed.map_or(Ok(()), |rank| Err(ShardError::OnlyReplica { shard: rank as u16 + 1 }))
+        match needed {
+            Some(rank) => Err(ShardError::OnlyReplica { shard: rank as u16 + 1 }),
+            None => Ok(()),
+        }
     }
 
-    /// The same for any change of the members.
+    /// Checks that no keys would be lost with a change of the members.
     pub(crate) fn check(&self, action: &MembershipAction) -> Result<(), ShardError> {
         if let MembershipAction::Remove(member) = action { self.check_removal(*member) } else { Ok(()) }
     }
 
     /// The holders of the shards, without repetitions.
     pub(crate) fn holders(&self) -> Vec<Holders> {
-        let distinct: BTreeSet<_> = self.shards.iter().map(|it| (&it.replicas, &it.complete)).collect();
-        distinct.into_iter().map(|it| Holders { replicas: it.0.clone(), complete: it.1.clone() }).collect()
+        let distinct =
+            BTreeSet::from_iter(self.shards.iter().map(|shard| (&shard.replicas, &shard.complete)));
+        distinct
+            .into_iter()
+            .map(|(replicas, complete)| Holders { replicas: replicas.clone(), complete: complete.clone() })
+            .collect()
     }
 
     /// Takes former members out of the map, and names further members for the shards that have too
     /// few. `list` is that of the entry at `index`. Returns whether the map has changed.
     pub(crate) fn follow_members(&mut self, index: Index, list: &MemberList) -> bool {
-        let (before, is_member) = (self.shards.clone(), |id: &NodeId| list.members.contains_key(id));
+        let before = self.shards.clone();
+        let is_member = |id: &NodeId| list.members.contains_key(id);
         for shard in &mut self.shards {
             shard.target.retain(is_member);
             // A shard without replicas would look like one of a whole keyspace.
@@ -41,13 +49,16 @@ impl ShardMap {
                 shard.complete.retain(is_member);
             }
         }
+
         let serving = list.members.iter().filter(|(_, member)| !member.is_learner).map(|(id, _)| *id);
         self.fill_targets(0..self.shards.len(), serving);
         let former = self.shards.iter().flat_map(|shard| &shard.target).find(|id| !is_member(id));
         assert!(former.is_none(), "expected only members in the targets, found {former:?}");
+
         let has_changed = self.shards != before;
         if has_changed {
-            (self.version, self.planned) = (index, index);
+            self.version = index;
+            self.planned = index;
             self.zones.retain(|id, _| is_member(id));
         }
         has_changed
@@ -56,7 +67,8 @@ impl ShardMap {
     /// The plan that replaces the absent replicas of each shard that has lost half of them or more,
     /// but not all. `present` are the members that can take a shard.
     pub(crate) fn repair(&self, present: &BTreeSet<NodeId>) -> Option<Plan> {
-        let (mut repaired, mut ranks) = (self.clone(), Vec::new());
+        let mut repaired = self.clone();
+        let mut ranks = Vec::new();
         for (rank, shard) in repaired.shards.iter_mut().enumerate() {
             let left = shard.replicas.intersection(present).count();
             if (1..=shard.replicas.len() / 2).contains(&left) && !shard.target.is_subset(present) {

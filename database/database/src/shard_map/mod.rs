@@ -265,7 +265,7 @@ impl ShardMap {
             let rank = self.rank(key);
             *only.get_or_insert(rank) == rank
         });
-        only.filter(|_| is_within)
+        if is_within { only } else { None }
     }
 
     /// The keys of a shard.
@@ -297,7 +297,9 @@ impl ShardMap {
                 return Err(ShardError::MapChanged);
             }
             ShardChange::Intend(change) => {
-                change.plan.map_or(Ok(()), |plan| self.plan(index, plan, members))?
+                if let Some(plan) = change.plan {
+                    self.plan(index, plan, members)?;
+                }
             }
             ShardChange::Auto(_) | ShardChange::Elapse(..) => {}
             ShardChange::Abandon(order) => self.abandon(index, order, members)?,

@@ -60,9 +60,12 @@ pub fn place(
     copies: usize,
     leader: Option<NodeId>,
 ) -> Vec<BTreeSet<NodeId>> {
-    let pieces = shards.iter().cloned().map(|Load { bytes, changes, holders: target }| {
-        let replicas = target.clone();
-        Piece { bytes, changes, replicas, target, ..Piece::default() }
+    let pieces = shards.iter().map(|load| Piece {
+        bytes: load.bytes,
+        changes: load.changes,
+        replicas: load.holders.clone(),
+        target: load.holders.clone(),
+        ..Piece::default()
     });
     let members = members.iter().map(|(id, zone)| (*id, Member { zone: zone.clone(), ..Member::default() }));
     Layout::new(pieces.collect(), members.collect(), copies).spread(leader, Aim::Balance)
@@ -78,15 +81,16 @@ pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
     let total: u128 = sizes.iter().map(|bytes| u128::from(*bytes)).sum();
     let wanted = shards_wanted(members, copies);
     let mut room = SHARDS_MAX.saturating_sub(sizes.len());
-    let of = |bytes: &u64| {
+    let mut pieces = Vec::with_capacity(sizes.len());
+    for bytes in sizes {
         let scaled = u128::from(*bytes) * wanted as u128;
         // Cuts are not exact. A shard that is a little too large must not be cut again each time.
         let is_large = 2 * scaled > 3 * total;
         let more = if is_large { room.min(scaled.div_ceil(total) as usize - 1) } else { 0 };
         room -= more;
-        more + 1
-    };
-    sizes.iter().map(of).collect()
+        pieces.push(more + 1);
+    }
+    pieces
 }
 
 /// Cuts a shard that begins at `start` into at most `pieces` pieces of about equal size. Returns
@@ -98,33 +102,42 @@ pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
 pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(Bytes, u64)> {
     let mut keys = vec![start];
     for sample in samples {
-        keys.extend(Some(sample).filter(|sample| keys.last() <= Some(sample)));
+        if keys.last() <= Some(&sample) {
+            keys.push(sample);
+        }
     }
     let pieces = pieces.clamp(1, keys.len());
     let reach = keys.len() / pieces / 5;
     // A cut before the first sample could leave the first piece empty.
     let first = if keys.get(1) == keys.get(2) { 2 } else { 1 };
     let places: Vec<usize> = (first..keys.len()).filter(|at| keys[at - 1] < keys[*at]).collect();
-    let mut cuts = vec![(start.clone(), 0)];
-    for ideal in (1..pieces).map(|piece| piece * keys.len() / pieces) {
-        let (from, to) = (
-            places.partition_point(|at| *at < ideal - reach),
-            places.partition_point(|at| *at <= ideal + reach),
-        );
-        // Within a large key there is no place, so the cut goes to its nearer end.
-        let near = if from < to {
-            &places[from..to]
+
+    let mut cuts = vec![Cut { key: start.clone(), at: 0, torn: 0 }];
+    for piece in 1..pieces {
+        let ideal = piece * keys.len() / pieces;
+        let from = places.partition_point(|at| *at < ideal - reach);
+        let to = places.partition_point(|at| *at <= ideal + reach);
+        let cut_at = |at: &usize| Cut::between(keys[at - 1], keys[*at], *at);
+        let best = if from < to {
+            places[from..to].iter().map(cut_at).min_by_key(|cut| (cut.torn, cut.at.abs_diff(ideal)))
         } else {
-            &places[from.saturating_sub(1)..places.len().min(to + 1)]
+            // Within a large key there is no place, so the cut goes to its nearer end.
+            let ends = &places[from.saturating_sub(1)..places.len().min(to + 1)];
+            ends.iter().map(cut_at).min_by_key(|cut| cut.at.abs_diff(ideal))
         };
-        let near = near.iter().map(|at| (boundary(keys[at - 1], keys[*at]), *at));
-        let best = near.min_by_key(|((_, torn), at)| (if from < to { *torn } else { 0 }, at.abs_diff(ideal)));
-        let is_new = |(_, at): &(_, usize)| cuts.last().is_none_or(|(_, last)| last < at);
-        cuts.extend(best.filter(is_new).map(|((key, _), at)| (key, at)));
+        if let Some(best) = best
+            && cuts.last().is_none_or(|last| last.at < best.at)
+        {
+            cuts.push(best);
+        }
     }
-    let before = |at: usize| (u128::from(bytes) * at as u128 / keys.len() as u128) as u64;
-    let ends = cuts.iter().skip(1).map(|(_, at)| *at).chain([keys.len()]);
-    cuts.iter().zip(ends).map(|((key, at), end)| (key.clone(), before(end) - before(*at))).collect()
+
+    let bytes_before = |at: usize| (u128::from(bytes) * at as u128 / keys.len() as u128) as u64;
+    let ends = cuts.iter().skip(1).map(|next| next.at).chain([keys.len()]);
+    cuts.iter()
+        .zip(ends)
+        .map(|(cut, end)| (cut.key.clone(), bytes_before(end) - bytes_before(cut.at)))
+        .collect()
 }
 
 /// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as few
@@ -133,12 +146,17 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
 /// just after it, so that its neighbours can move to other members.
 pub(crate) fn halve(start: &[u8], samples: &[Bytes]) -> Option<Bytes> {
     let margin = samples.len().div_ceil(8).max(1);
-    let places = (margin..=samples.len().checked_sub(margin)?).filter(|at| samples[at - 1] < samples[*at]);
-    let cuts = places.map(|at| (boundary(&samples[at - 1], &samples[at]), at));
-    let best = cuts.min_by_key(|((_, torn), at)| (*torn, at.abs_diff(samples.len() / 2)));
-    let large = &samples[samples.len() / 2];
+    let last = samples.len().checked_sub(margin)?;
+    let middle = samples.len() / 2;
+    let places = (margin..=last).filter(|at| samples[at - 1] < samples[*at]);
+    let cuts = places.map(|at| Cut::between(&samples[at - 1], &samples[at], at));
+    if let Some(best) = cuts.min_by_key(|cut| (cut.torn, cut.at.abs_diff(middle))) {
+        return Some(best.key);
+    }
+
+    let large = &samples[middle];
     let beside = if large[..] > *start { large.clone() } else { successor(large) };
-    best.map(|((key, _), _)| key).or(Some(beside).filter(|cut| cut.len() <= KEY_BYTES_MAX))
+    (beside.len() <= KEY_BYTES_MAX).then_some(beside)
 }
 
 /// The key at which to split a busy shard, from the keys of some of its changes, the oldest first.
@@ -159,12 +177,24 @@ pub(crate) fn halve_changes(changed: &[Bytes]) -> Option<Bytes> {
     (is_divided(older) && is_divided(newer)).then_some(cut)
 }
 
-/// A short prefix of `key` that is above `before`, and the number of prefixes ending in `/` that
-/// the two keys share.
-fn boundary(before: &[u8], key: &Bytes) -> (Bytes, usize) {
-    let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
-    let slash = key[common..].iter().position(|byte| *byte == b'/');
-    (key.slice(..=common + slash.unwrap_or(0)), key[..common].split(|byte| *byte == b'/').count() - 1)
+/// A place at which a shard can be cut.
+struct Cut {
+    /// The first key of the piece after it.
+    key: Bytes,
+    /// The number of samples before it.
+    at: usize,
+    /// The number of prefixes ending in `/` that have keys on both sides.
+    torn: usize,
+}
+
+impl Cut {
+    /// The cut at a short prefix of `key` that is above `before`.
+    fn between(before: &[u8], key: &Bytes, at: usize) -> Cut {
+        let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
+        let slash = key[common..].iter().position(|byte| *byte == b'/');
+        let torn = key[..common].iter().filter(|byte| **byte == b'/').count();
+        Cut { key: key.slice(..=common + slash.unwrap_or(0)), at, torn }
+    }
 }
 
 #[cfg(test)]

@@ -44,17 +44,24 @@ impl ShardMap {
             return Err(ShardError::MapChanged);
         }
         plan.check(members)?;
+
         let leaves_out = |target: &BTreeSet<NodeId>| !target.is_empty() && target != members;
         let is_divided = self.is_divided() || plan.shards.iter().any(|(_, target)| leaves_out(target));
-        let named = |set: &BTreeSet<NodeId>, is_all| match (is_divided, is_all) {
-            (false, _) => BTreeSet::new(),
-            (true, true) => members.clone(),
-            (true, false) => set.clone(),
+        // The shards of a whole keyspace name no members.
+        let named = |set: &BTreeSet<NodeId>, means_all: bool| {
+            if !is_divided {
+                BTreeSet::new()
+            } else if means_all {
+                members.clone()
+            } else {
+                set.clone()
+            }
         };
+
         let mut shards = Vec::with_capacity(plan.shards.len());
         for (rank, (start, target)) in plan.shards.iter().enumerate() {
-            let span =
-                Span { start: start.clone(), end: plan.shards.get(rank + 1).map(|next| next.0.clone()) };
+            let end = plan.shards.get(rank + 1).map(|(next_start, _)| next_start.clone());
+            let span = Span { start: start.clone(), end };
             let former = &self.shards[self.ranks(&span)];
             let mut complete = former[0].complete.clone();
             complete.retain(|member| former.iter().all(|shard| shard.complete.contains(member)));
@@ -69,11 +76,14 @@ impl ShardMap {
             let target = named(target, target.is_empty());
             shards.push(Shard { start: span.start, replicas, target, complete });
         }
+
         if is_divided && !self.is_divided() {
             self.divided = Some(index);
         }
-        (self.planned, self.copies, self.zones, self.shards) =
-            (index, plan.copies.max(1), plan.zones, shards);
+        self.planned = index;
+        self.copies = plan.copies.max(1);
+        self.zones = plan.zones;
+        self.shards = shards;
         Ok(())
     }
 }
@@ -89,8 +99,9 @@ impl Plan {
             return Err(ShardError::BadBoundaries);
         }
         let mut named = self.shards.iter().flat_map(|(_, target)| target);
-        named
-            .find(|member| !members.contains(member))
-            .map_or(Ok(()), |id| Err(ShardError::UnknownMember(*id)))
+        match named.find(|member| !members.contains(member)) {
+            Some(stranger) => Err(ShardError::UnknownMember(*stranger)),
+            None => Ok(()),
+        }
     }
 }

@@ -51,15 +51,19 @@ impl Rebalance {
     /// The members that may hold shards afterwards. One that is away keeps those that it has.
     pub fn holders(&self) -> BTreeMap<NodeId, Member> {
         let mut holders = BTreeMap::new();
-        for (id, it) in &self.candidates {
-            let takes = match it {
-                _ if it.is_learner || it.member.is_leaving => continue,
-                Candidate { is_away: true, .. } => Takes::Never,
-                Candidate { is_down: true, .. } => continue,
-                Candidate { is_unreliable: true, .. } => Takes::IfNeeded,
-                _ => Takes::Always,
+        for (id, candidate) in &self.candidates {
+            let is_lost = candidate.is_down && !candidate.is_away;
+            if candidate.is_learner || candidate.member.is_leaving || is_lost {
+                continue;
+            }
+            let takes = if candidate.is_away {
+                Takes::Never
+            } else if candidate.is_unreliable {
+                Takes::IfNeeded
+            } else {
+                Takes::Always
             };
-            holders.insert(*id, Member { takes, ..it.member.clone() });
+            holders.insert(*id, Member { takes, ..candidate.member.clone() });
         }
         holders
     }
@@ -91,6 +95,7 @@ impl Rebalance {
             layout.is_zone_out = is_zone_out;
             layout.spread(self.leader, self.last_aim)
         };
+
         let mut targets = spread(pieces.clone(), is_zone_out);
         if self.may_unpin && pieces.iter().any(|piece| piece.is_pinned) {
             for (piece, target) in pieces.iter_mut().zip(targets) {
@@ -99,6 +104,7 @@ impl Rebalance {
             }
             targets = spread(pieces.clone(), is_zone_out);
         }
+
         let is_short = |target: &BTreeSet<NodeId>| target.len() < holders.len().min(self.copies);
         let Some(rank) = targets.iter().position(is_short) else { return Ok(targets) };
         let is_missed = |id: &&NodeId| self.candidates[*id].is_away && !targets[rank].contains(*id);

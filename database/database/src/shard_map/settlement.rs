@@ -72,6 +72,16 @@ pub(crate) struct Holders {
 /// For the members that hold a shard on disk, the last entry that they have there.
 type Persisted = BTreeMap<NodeId, Index>;
 
+/// What the reports show of a shard.
+struct ReportedShard<'a> {
+    span: Span,
+    shard: &'a Shard,
+    /// The replicas that it has after the settlement.
+    replicas: BTreeSet<NodeId>,
+    /// Only the reports that still count are in it.
+    persisted: Persisted,
+}
+
 record!(Report { number, applied, revision, held, persisted, persisted_held, copying });
 record!(CopyProgress { start, bytes, expected_bytes });
 record!(Settlement { after, shards, truncation });
@@ -100,12 +110,14 @@ impl ShardMap {
         damaged: &BTreeSet<NodeId>,
         flaw: Option<ShardFlaw>,
     ) -> Option<Settlement> {
-        let (least, mut truncation) = (Some(self.planned.max(self.truncation)), Index(u64::MAX));
-        let mut shards = Vec::with_capacity(self.shards.len());
+        let least = Some(self.planned.max(self.truncation));
+        let mut truncation = Index(u64::MAX);
+        let mut reported = Vec::with_capacity(self.shards.len());
         for (span, shard) in self.iter() {
             let current = reports.iter().filter(|(_, report)| report.persisted_for(&span) >= least);
             let persisted: Persisted = current.map(|(id, report)| (*id, report.persisted)).collect();
             let replicas = shard.next_replicas(&persisted, damaged, flaw);
+
             let of_replicas = replicas.iter().filter_map(|member| persisted.get(member).copied());
             let of_all = reports.values().map(|report| report.persisted);
             let most = replicas.len() / 2 + 1;
@@ -115,13 +127,16 @@ impl ShardMap {
                 Some(ShardFlaw::LogForgetsWhatFormerReplicaHad) => reached_by(most, of_all),
                 _ => reached_by(most, of_replicas),
             });
-            shards.push((span, shard, replicas, persisted));
+            reported.push(ReportedShard { span, shard, replicas, persisted });
         }
+
         // A settlement is an entry itself, and must not be the only reason for the next one.
         let advances = truncation > self.truncation.next();
         let truncation = if advances { truncation } else { self.truncation };
-        let changed = (0..).zip(shards).filter_map(|(rank, (span, shard, replicas, persisted))| {
-            let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
+
+        let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
+        let mut shards = BTreeMap::new();
+        for (rank, ReportedShard { span, shard, replicas, persisted }) in (0..).zip(reported) {
             let stays = |member: &NodeId| {
                 shard.complete.contains(member) && (trusts_absent || self.confirms(reports, *member, &span))
             };
@@ -133,10 +148,11 @@ impl ShardMap {
             if !complete.is_subset(damaged) {
                 complete.retain(|member| !damaged.contains(member));
             }
-            ((&replicas, &complete) != (&shard.replicas, &shard.complete))
-                .then_some((rank, Holders { replicas, complete }))
-        });
-        let shards: BTreeMap<u32, Holders> = changed.collect();
+            if replicas != shard.replicas || complete != shard.complete {
+                shards.insert(rank, Holders { replicas, complete });
+            }
+        }
+
         let wrong = shards.values().find(|holders| !holders.complete.is_subset(&holders.replicas));
         assert!(wrong.is_none(), "expected only replicas to be complete, found {wrong:?}");
         (advances || !shards.is_empty()).then_some(Settlement { after: self.version, shards, truncation })
@@ -158,7 +174,8 @@ impl ShardMap {
         }
         for (rank, Holders { replicas, complete }) in settlement.shards {
             if let Some(shard) = self.shards.get_mut(rank as usize) {
-                (shard.replicas, shard.complete) = (replicas, complete);
+                shard.replicas = replicas;
+                shard.complete = complete;
             }
         }
         self.truncation = self.truncation.max(settlement.truncation);

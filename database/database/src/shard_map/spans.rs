@@ -79,6 +79,7 @@ impl FromIterator<Span> for SpanSet {
     fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> SpanSet {
         let mut spans: Vec<Span> = spans.into_iter().filter(|span| !span.is_empty()).collect();
         spans.sort_by(|a, b| a.start.cmp(&b.start));
+        // A span that touches the one before it becomes a part of that.
         spans.dedup_by(|next, kept| {
             let touches = kept.end.as_ref().is_none_or(|end| next.start <= *end);
             if touches && !kept.covers(next) {

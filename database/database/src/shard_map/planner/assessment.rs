@@ -49,11 +49,11 @@ pub enum Remedy {
 
 impl Planner {
     /// The assessment of the situation that was observed last.
-    pub fn assess(&self, it: Situation<'_>) -> Assessment {
+    pub fn assess(&self, situation: Situation<'_>) -> Assessment {
         let mut assessment = Assessment::default();
-        for (id, seen) in &it.signals.members {
+        for (id, seen) in &situation.signals.members {
             let timers = self.timers.get(id).copied().unwrap_or_default();
-            let keeps_failing = timers.keeps_failing(it.config.replace_after);
+            let keeps_failing = timers.keeps_failing(situation.config.replace_after);
             if keeps_failing {
                 assessment.failing.insert(*id);
             }
@@ -65,40 +65,50 @@ impl Planner {
             if keeps_failing || stays_behind || seen.is_damaged || seen.condition == Corrupt {
                 assessment.unreliable.insert(*id);
             }
-            assessment.lack_room.extend(seen.lacks_room.then_some(*id));
-            assessment.room_bytes.extend(seen.room_bytes.map(|bytes| (*id, bytes)));
+            if seen.lacks_room {
+                assessment.lack_room.insert(*id);
+            }
+            if let Some(bytes) = seen.room_bytes {
+                assessment.room_bytes.insert(*id, bytes);
+            }
         }
-        for (id, seen) in it.signals.members.iter().filter(|(_, it)| !it.zone.is_empty() && !it.is_learner) {
-            assessment.absent_zones.entry(seen.zone.clone()).or_default().insert(*id);
+
+        for (id, seen) in &situation.signals.members {
+            if !seen.zone.is_empty() && !seen.is_learner {
+                assessment.absent_zones.entry(seen.zone.clone()).or_default().insert(*id);
+            }
         }
         assessment.absent_zones.retain(|_, members| members.is_subset(&assessment.absent));
-        assessment.remedy = remedy(it, &assessment);
+        assessment.remedy = remedy(situation, &assessment);
         assessment
     }
 }
 
 /// Tries the commands with the function that would refuse them.
-fn remedy(it: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
-    let counts = |id: &&NodeId| !assessment.absent.contains(id) || it.intents.away.contains_key(id);
-    let lacks_copy = it.map.shards.iter().zip(&it.signals.shards).any(|(shard, seen)| {
-        seen.has_sound_replica && shard.target.iter().filter(counts).count() < it.map.copies as usize
+fn remedy(situation: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
+    let counts = |id: &&NodeId| !assessment.absent.contains(id) || situation.intents.away.contains_key(id);
+    let lacks_copy = situation.map.shards.iter().zip(&situation.signals.shards).any(|(shard, seen)| {
+        seen.has_sound_replica && shard.target.iter().filter(counts).count() < situation.map.copies as usize
     });
-    if !lacks_copy || !it.signals.is_measured() {
+    if !lacks_copy || !situation.signals.is_measured() {
         return None;
     }
-    let mut rebalance = it.rebalance(assessment);
-    let Err(refusal) = it.try_out(&rebalance) else { return Some(Remedy::Rebalance) };
-    let excused = it.intents.leaving.iter().chain(it.intents.away.keys());
+
+    let mut rebalance = situation.rebalance(assessment);
+    let Err(refusal) = situation.try_out(&rebalance) else { return Some(Remedy::Rebalance) };
+
+    let excused = situation.intents.leaving.iter().chain(situation.intents.away.keys());
     let mut recalled = BTreeSet::new();
     for id in excused.filter(|id| !assessment.absent.contains(id)).take(RECALLED_MAX) {
         let Some(candidate) = rebalance.candidates.get_mut(id) else { continue };
         candidate.member.is_leaving = false;
         candidate.is_away = false;
         recalled.insert(*id);
-        if it.try_out(&rebalance).is_ok() {
+        if situation.try_out(&rebalance).is_ok() {
             return Some(Remedy::Back(recalled));
         }
     }
+
     match refusal {
         Refusal::TooFewMembers(_) => Some(Remedy::AddMember),
         Refusal::NoRoom(_) => Some(Remedy::MakeRoom),

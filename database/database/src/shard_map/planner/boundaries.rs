@@ -23,7 +23,10 @@ impl Situation<'_> {
         is_due: impl Fn(usize) -> bool,
     ) -> Option<Step> {
         let large = layout.ranks().filter(|rank| layout.pieces[*rank].peak_bytes > bytes_max);
-        let cuts = large.filter_map(|rank| Some((rank, self.signals.shards[rank].load.clone()?.cut?)));
+        let cuts = large.filter_map(|rank| {
+            let cut = self.signals.shards[rank].load.as_ref()?.cut.clone()?;
+            Some((rank, cut))
+        });
         self.split_at(layout, cuts.filter(|(rank, _)| is_due(*rank)))
     }
 
@@ -31,41 +34,44 @@ impl Situation<'_> {
     fn split_at(self, layout: &Layout, cuts: impl Iterator<Item = (usize, Bytes)>) -> Option<Step> {
         let cuts = cuts.filter(|(rank, cut)| self.map.rank(cut) == *rank && self.map.span(*rank).start < cut);
         let cuts = Vec::from_iter(cuts.take(SHARDS_MAX - layout.pieces.len()));
-        cuts.first()?;
+        if cuts.is_empty() {
+            return None;
+        }
+
         let mut step = self.step_to(layout, Reason::Large(cuts.iter().map(|(rank, _)| *rank).collect()));
         for (rank, cut) in cuts.into_iter().rev() {
-            step.plan.shards.insert(rank + 1, (cut, step.plan.shards[rank].1.clone()));
+            let (_, target) = &step.plan.shards[rank];
+            step.plan.shards.insert(rank + 1, (cut, target.clone()));
         }
         Some(step)
     }
 
+    /// Merges the small neighbours that are at the same members.
     pub(super) fn merge(self, layout: &Layout) -> Option<Step> {
         let ranks = self.small_pairs(layout, |rank| {
-            let (one, next) = (&self.map.shards[rank], &self.map.shards[rank + 1]);
+            let one = &self.map.shards[rank];
+            let next = &self.map.shards[rank + 1];
             one.target == next.target && !one.complete.is_disjoint(&next.complete)
         })?;
         let mut step = self.step_to(layout, Reason::Small(ranks.clone()));
-        ranks.iter().rev().for_each(|rank| drop(step.plan.shards.remove(rank + 1)));
+        for rank in ranks.iter().rev() {
+            step.plan.shards.remove(rank + 1);
+        }
         Some(step)
     }
 
-    /// Moves the smaller shard of such pairs to the members of the other one.
+    /// Prepares merges of small neighbours: the smaller one moves to the members of the other.
     pub(super) fn gather(self, before: &Layout) -> Option<Step> {
-        let (mut layout, mut moved) = (before.clone(), Vec::new());
+        let mut layout = before.clone();
+        let mut moved = Vec::new();
         self.small_pairs(before, |first| {
             let is_smaller = before.pieces[first].peak_bytes <= before.pieces[first + 1].peak_bytes;
-            let (rank, other) = if is_smaller { (first, first + 1) } else { (first + 1, first) };
-            let (own, other) = (&before.targets[rank], &before.targets[other]);
-            let (givers, made) = (own.iter().filter(|at| !other.contains(at)), layout.moves.len());
-            let (mut fits, mut crowding) = (own.len() == other.len() && moved.len() < MOVES_MAX, 0);
-            for (from, to) in givers.zip(other.iter().filter(|at| !own.contains(at))) {
-                let it = Move { rank, from: Some(*from), to: *to };
-                crowding += layout.crowding(it);
-                fits = fits && layout.is_harmless(it) && layout.make(Some(it));
+            let (smaller, larger) = if is_smaller { (first, first + 1) } else { (first + 1, first) };
+            let fits = moved.len() < MOVES_MAX
+                && try_to_move(&mut layout, smaller, &before.targets[smaller], &before.targets[larger]);
+            if fits {
+                moved.push(smaller);
             }
-            fits = fits && crowding <= 0 && layout.first_stage() == layout.moves.len().max(made + 1);
-            layout.keep_moves(if fits { layout.moves.len() } else { made });
-            moved.extend(fits.then_some(rank));
             fits
         })?;
         Some(self.step_to(&layout, Reason::Apart(moved)))
@@ -76,21 +82,29 @@ impl Situation<'_> {
         let giver = &layout.shares[from];
         let changes = |rank: usize| i128::from(layout.pieces[rank].changes);
         let gap = |it: &Move| giver.changes - layout.shares[it.to].changes;
-        let mut moves = Vec::from_iter(giver.ranks.iter().flat_map(|at| layout.moves_of(*at, Some(from))));
+        // With more changes, over half of the gap would open again on the other side.
+        let changes_max = |it: &Move| gap(it) / 4 * 3;
+
+        let mut moves =
+            Vec::from_iter(giver.ranks.iter().flat_map(|rank| layout.moves_of(*rank, Some(from))));
         moves.retain(|it| layout.crowding(*it) <= 0 && layout.is_harmless(*it));
+        // The idlest receivers come first, each with the shard that would close the gap best.
         moves.sort_by_key(|it| (-gap(it), changes(it.rank).abs_diff(gap(it) / 2)));
+
         let move_one = |divisor: i128| {
-            let helps = |it: &&Move| (gap(it) / divisor + 1..=gap(it) / 4 * 3).contains(&changes(it.rank));
+            let helps =
+                |it: &&Move| gap(it) / divisor < changes(it.rank) && changes(it.rank) <= changes_max(it);
             moves.iter().filter(helps).take(MOVES_MAX).find_map(|it| self.move_by_load(layout, *it, giver.id))
         };
         if let Some(step) = move_one(WORTHWHILE_DIVISOR) {
             return Ok(step);
         }
+
         let rank = giver.ranks.iter().copied().max_by_key(|rank| changes(*rank)).ok_or(Obstacle::NoSource)?;
         let obstacle = match moves.iter().find(|it| it.rank == rank) {
             None if layout.pieces[rank].is_pinned => Obstacle::Pinned,
             None => Obstacle::NoMember,
-            Some(best) if changes(rank) <= gap(best) / 4 * 3 => Obstacle::Uneven,
+            Some(best) if changes(rank) <= changes_max(best) => Obstacle::Uneven,
             Some(_) if layout.pieces.len() >= BUSY_SHARDS_FACTOR_MAX * self.shards_wanted(layout) => {
                 Obstacle::ManyShards
             }
@@ -102,12 +116,13 @@ impl Situation<'_> {
         move_one(LAST_RESORT_DIVISOR).ok_or(obstacle)
     }
 
-    fn move_by_load(self, layout: &Layout, it: Move, giver: NodeId) -> Option<Step> {
+    fn move_by_load(self, layout: &Layout, the_move: Move, giver: NodeId) -> Option<Step> {
         let mut after = layout.clone();
-        after.make(Some(it));
-        let step = self.step_to(&after, Reason::Busy(giver, it.rank));
+        after.make(the_move);
+        let step = self.step_to(&after, Reason::Busy(giver, the_move.rank));
         // Once it has moved, the shard must not be wanted back for the sake of the balance.
-        after.sparing(self.signals.leader).move_by_size(Aim::Balance, 0).is_none().then_some(step)
+        let move_back = after.sparing(self.signals.leader).move_by_size(Aim::Balance, 0);
+        move_back.is_none().then_some(step)
     }
 
     /// Replicas of an earlier version know only the cut by bytes, which helps in a large shard.
@@ -136,21 +151,59 @@ impl Situation<'_> {
     fn small_pairs(self, layout: &Layout, mut fits: impl FnMut(usize) -> bool) -> Option<Vec<usize>> {
         // A repair may split down to this measure, and a merge must not undo that.
         let bytes_max = self.split_bytes(layout, layout.quotas().least) / 2;
+        let is_at_rest = |shard: &Shard| {
+            let sound = self.signals.those(&shard.replicas, Condition::Sound);
+            shard.replicas == shard.target && sound.eq(shard.target.iter().copied())
+        };
+
         let mut ranks = Vec::new();
-        let is_sound = |it: &Shard| self.signals.those(&it.replicas, Condition::Sound).eq(it.target.clone());
         for (rank, [one, next]) in layout.pieces.array_windows().enumerate() {
-            if self.shards_wanted(layout) + ranks.len() < layout.pieces.len()
-                && ranks.last().is_none_or(|last| last + 1 < rank)
-                && one.peak_bytes.saturating_add(next.peak_bytes) < bytes_max
-                && one.changes.saturating_add(next.changes) <= self.config.changes_min / 8
-                && !(one.is_pinned || next.is_pinned || one.lacks_source || next.lacks_source)
-                && !self.intents.boundaries.contains(&self.map.shards[rank + 1].start)
-                && self.map.shards[rank..rank + 2].iter().all(|it| it.replicas == it.target && is_sound(it))
-                && fits(rank)
-            {
+            let has_spare_shard = self.shards_wanted(layout) + ranks.len() < layout.pieces.len();
+            let overlaps = ranks.last().is_some_and(|last| last + 1 >= rank);
+            let is_small = one.peak_bytes.saturating_add(next.peak_bytes) < bytes_max;
+            let is_idle = one.changes.saturating_add(next.changes) <= self.config.changes_min / 8;
+            if !has_spare_shard || overlaps || !is_small || !is_idle {
+                continue;
+            }
+
+            let must_stay = one.is_pinned
+                || next.is_pinned
+                || one.lacks_source
+                || next.lacks_source
+                || self.intents.boundaries.contains(&self.map.shards[rank + 1].start);
+            if !must_stay && self.map.shards[rank..rank + 2].iter().all(is_at_rest) && fits(rank) {
                 ranks.push(rank);
             }
         }
         (!ranks.is_empty()).then_some(ranks)
     }
+}
+
+/// Moves a shard from the members `own` to the members `wanted`, and returns whether it did. If
+/// that would do harm, cost a zone, or have to wait for room, it takes its moves back.
+fn try_to_move(layout: &mut Layout, rank: usize, own: &[usize], wanted: &[usize]) -> bool {
+    if own.len() != wanted.len() {
+        return false;
+    }
+    let givers = own.iter().filter(|at| !wanted.contains(at));
+    let takers = wanted.iter().filter(|at| !own.contains(at));
+
+    let made = layout.moves.len();
+    let mut crowding = 0;
+    for (from, to) in givers.zip(takers) {
+        let the_move = Move { rank, from: Some(*from), to: *to };
+        if !layout.is_harmless(the_move) {
+            layout.keep_moves(made);
+            return false;
+        }
+        crowding += layout.crowding(the_move);
+        layout.make(the_move);
+    }
+
+    let has_moved = layout.moves.len() > made;
+    let fits = has_moved && crowding <= 0 && layout.first_stage() == layout.moves.len();
+    if !fits {
+        layout.keep_moves(made);
+    }
+    fits
 }

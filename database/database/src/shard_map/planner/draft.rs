@@ -5,96 +5,189 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 
-use super::{MemberSignals, Planner, Reason, Situation, Step};
+use super::{MemberSignals, Planner, Reason, ShardLoad, ShardSignals, Situation, Step};
 use crate::ShardFlaw;
 use crate::quota::Quota;
 use crate::shard_map::Condition::{Absent, Sound};
 use crate::shard_map::Shard;
 use crate::shard_map::layout::{Aim, Layout, Member, Piece, Takes, lacks_a_zone};
 
+/// The times until a member is replaced. Each is `None` while its timer runs down.
+pub(super) struct Deadlines {
+    /// Because it is absent or corrupt.
+    pub failed: Option<Duration>,
+    /// Because it stays behind.
+    pub behind: Option<Duration>,
+    /// Because it is absent, and holds a shard up.
+    pub absent: Option<Duration>,
+}
+
 impl Planner {
-    /// The times until a member is replaced: as failed, as behind, and where it holds a shard up.
-    pub(super) fn deadlines(&self, it: Situation<'_>, member: NodeId) -> [Option<Duration>; 3] {
-        let (timers, limit) =
-            (self.timers.get(&member).copied().unwrap_or_default(), it.config.replace_after);
-        let later = |time: Duration| time.saturating_add(self.away_for(member).unwrap_or_default());
-        let absent = timers.absent.until(it.config.replace_majority_after.min(limit));
-        [timers.failed.until(limit).map(later), timers.behind.until(limit).map(later), absent]
+    pub(super) fn deadlines(&self, situation: Situation<'_>, member: NodeId) -> Deadlines {
+        let timers = self.timers.get(&member).copied().unwrap_or_default();
+        let limit = situation.config.replace_after;
+        let after_absence = |time: Duration| time.saturating_add(self.away_for(member).unwrap_or_default());
+        Deadlines {
+            failed: timers.failed.until(limit).map(after_absence),
+            behind: timers.behind.until(limit).map(after_absence),
+            absent: timers.absent.until(situation.config.replace_majority_after.min(limit)),
+        }
     }
 
     /// The layout after the time `ahead`, if nothing else happens. It lacks the replicas that count
     /// as lost by then, and the copies that cannot be finished. Without a time, all members that
     /// are down count as lost.
-    pub(super) fn layout(&self, it: Situation<'_>, ahead: Option<Duration>) -> Layout {
-        let (Situation { map, intents, signals, config, flaw, .. }, mut members) = (it, BTreeMap::new());
-        let is_due = |time: Option<Duration>| time.is_some_and(|time| time <= ahead.unwrap_or(time));
-        for (id, seen) in &signals.members {
-            let is_leaving = intents.leaving.contains(id);
-            let takes = match self.timers.get(id) {
-                _ if seen.is_learner || seen.condition != Sound => Takes::Never,
-                _ if is_leaving || self.away_for(*id).is_some() => Takes::ForMajority,
-                _ if seen.is_damaged => Takes::IfNeeded,
-                Some(timers) if timers.is_suspect(config.replace_after) => Takes::IfNeeded,
-                _ => Takes::Always,
-            };
-            // A member that has not reported its quota is most likely like the others.
-            let quota_bytes = seen.quota_bytes.or_else(|| signals.holders().find_map(|it| it.quota_bytes));
-            let member = Member { quota_bytes: quota_bytes.unwrap_or(0), takes, is_leaving, ..seen.member() };
-            let [failed, behind, _] = self.deadlines(it, *id);
-            if !is_due(failed) && behind.is_none_or(|time| time > ahead.unwrap_or_default()) {
-                members.insert(*id, member);
-            }
-        }
-        let planned = it.sums(|load| load.bytes);
-        let quota = |id: &NodeId| Quota { limit_bytes: members[id].limit_bytes(), flaw: None };
-        let is_full = |id: &NodeId| members[id].lacks_room || quota(id).stops_copies(planned[id]);
+    pub(super) fn layout(&self, situation: Situation<'_>, ahead: Option<Duration>) -> Layout {
+        let Situation { map, signals, flaw, .. } = situation;
+        let members = self.remaining_members(situation, ahead);
+
         // Peaks count as far as they came together. They do before a compaction, but not in a
         // queue.
         let total = signals.total(|load| load.bytes);
-        let apart = u128::from(signals.total(|load| load.peak_bytes).saturating_sub(total)).max(1);
-        let together = apart.min(self.peaks[0].max(self.peaks[1]).saturating_sub(total).into());
-        let pieces = map.shards.iter().zip(&signals.shards).map(|(shard, seen)| {
-            let load = seen.load.as_ref().filter(|_| flaw != Some(ShardFlaw::PlannerCountsShards));
-            let (bytes, peak, changes) = load.map_or((0, 0, 0), |it| (it.bytes, it.peak_bytes, it.changes));
-            let peak_bytes = bytes + (u128::from(peak.saturating_sub(bytes)) * together / apart) as u64;
-            let (Shard { replicas, mut target, .. }, copies) = (shard.clone(), shard.target.len());
-            let lacks_majority = signals.those(&replicas, Absent).count() * 2 >= replicas.len();
-            // An operator's move gets some time, unless it is a repair.
-            let is_urgent = is_due(Some(self.rest(it))) || signals.those(&replicas, Sound).count() < copies;
-            let is_gone = |id: &NodeId| is_due(self.deadlines(it, *id)[2]);
-            let holds_up = |id: &NodeId| match lacks_majority {
-                // A copy to a full disk would stall its receiver.
-                true => is_gone(id) || (!replicas.contains(id) && signals.members[id].is_disk_full),
-                false => is_urgent && !replicas.contains(id) && (is_gone(id) || is_full(id)),
-            };
-            target.retain(|id| members.contains_key(id) && !holds_up(id));
-            // A replica that was to go fills such a gap at no cost.
-            target.extend(signals.those(&(&replicas - &shard.target), Sound).take(copies - target.len()));
-            // Members that have announced their absence must not take a majority with them.
-            let away = Vec::from_iter(target.iter().copied().filter(|id| self.away_for(*id).is_some()));
-            away.iter().skip((copies.max(3) - 1) / 2).for_each(|id| _ = target.remove(id));
-            let lacks_source = !seen.has_sound_replica;
-            let is_pinned = intents.pinned.contains(&shard.start);
-            let has_one_copy = replicas.len() == 1;
-            Piece {
-                bytes,
-                peak_bytes,
-                changes,
-                replicas,
-                target,
-                lacks_source,
-                lacks_majority,
-                has_one_copy,
-                is_pinned,
-            }
-        });
+        let growth_apart = u128::from(signals.total(|load| load.peak_bytes).saturating_sub(total)).max(1);
+        let peak = self.peak_bytes.max(self.former_peak_bytes);
+        let growth_together = growth_apart.min(peak.saturating_sub(total).into());
+
+        let forecast = Forecast {
+            planner: self,
+            situation,
+            ahead,
+            members: &members,
+            planned_bytes: situation.sums(|load| load.bytes),
+            growth_apart,
+            growth_together,
+        };
+        let pieces = map.shards.iter().zip(&signals.shards).map(|(shard, seen)| forecast.piece(shard, seen));
         let pieces = pieces.collect();
+
         // A zone that has just returned is still out, or the others would fill up in its place.
-        let is_zone_out = it.lacks_a_zone(|id| members.get(&id).is_some_and(|it| it.takes == Takes::Always));
+        let serves = |id| members.get(&id).is_some_and(|member| member.takes == Takes::Always);
+        let is_zone_out = situation.lacks_a_zone(serves);
+
         let mut layout = Layout::new(pieces, members, map.copies as usize).sparing(signals.leader);
         layout.flaw = flaw;
         layout.is_zone_out = is_zone_out;
         layout
+    }
+
+    /// The members that do not count as lost after the time `ahead`.
+    fn remaining_members(
+        &self,
+        situation: Situation<'_>,
+        ahead: Option<Duration>,
+    ) -> BTreeMap<NodeId, Member> {
+        let Situation { intents, signals, config, .. } = situation;
+        let mut members = BTreeMap::new();
+        for (id, seen) in &signals.members {
+            let Deadlines { failed, behind, .. } = self.deadlines(situation, *id);
+            if is_due(failed, ahead) || behind.is_some_and(|time| time <= ahead.unwrap_or_default()) {
+                continue;
+            }
+
+            let is_leaving = intents.leaving.contains(id);
+            let is_suspect =
+                self.timers.get(id).is_some_and(|timers| timers.is_suspect(config.replace_after));
+            let takes = if seen.is_learner || seen.condition != Sound {
+                Takes::Never
+            } else if is_leaving || self.away_for(*id).is_some() {
+                Takes::ForMajority
+            } else if seen.is_damaged || is_suspect {
+                Takes::IfNeeded
+            } else {
+                Takes::Always
+            };
+
+            // A member that has not reported its quota is most likely like the others.
+            let usual_quota = || signals.holders().find_map(|holder| holder.quota_bytes);
+            let quota_bytes = seen.quota_bytes.or_else(usual_quota).unwrap_or(0);
+            members.insert(*id, Member { quota_bytes, takes, is_leaving, ..seen.member() });
+        }
+        members
+    }
+}
+
+/// Whether a deadline has passed after the time `ahead`. Without a time, each one has.
+fn is_due(deadline: Option<Duration>, ahead: Option<Duration>) -> bool {
+    deadline.is_some_and(|deadline| ahead.is_none_or(|ahead| deadline <= ahead))
+}
+
+/// What decides how the shards stand in a [`Planner::layout`].
+struct Forecast<'a> {
+    planner: &'a Planner,
+    situation: Situation<'a>,
+    ahead: Option<Duration>,
+    /// The members that do not count as lost.
+    members: &'a BTreeMap<NodeId, Member>,
+    /// For each member, the bytes of the shards that it shall hold.
+    planned_bytes: BTreeMap<NodeId, u64>,
+    /// The bytes by which the peaks of the single shards exceed their present sizes; at least 1.
+    growth_apart: u128,
+    /// The part of these that all shards have had at one time.
+    growth_together: u128,
+}
+
+impl Forecast<'_> {
+    fn piece(&self, shard: &Shard, seen: &ShardSignals) -> Piece {
+        let Situation { intents, signals, flaw, .. } = self.situation;
+        let load = match &seen.load {
+            Some(load) if flaw != Some(ShardFlaw::PlannerCountsShards) => load,
+            _ => &ShardLoad::default(),
+        };
+        let growth = u128::from(load.peak_bytes.saturating_sub(load.bytes));
+        let lacks_majority = signals.those(&shard.replicas, Absent).count() * 2 >= shard.replicas.len();
+        Piece {
+            bytes: load.bytes,
+            peak_bytes: load.bytes + (growth * self.growth_together / self.growth_apart) as u64,
+            changes: load.changes,
+            replicas: shard.replicas.clone(),
+            target: self.target(shard, lacks_majority),
+            lacks_source: !seen.has_sound_replica,
+            lacks_majority,
+            has_one_copy: shard.replicas.len() == 1,
+            is_pinned: intents.pinned.contains(&shard.start),
+        }
+    }
+
+    /// The members that can be counted on to hold a shard.
+    fn target(&self, shard: &Shard, lacks_majority: bool) -> BTreeSet<NodeId> {
+        let Forecast { planner, situation, ahead, members, .. } = *self;
+        let signals = situation.signals;
+        let replicas = &shard.replicas;
+        let copies = shard.target.len();
+
+        // An operator's move gets some time, unless it is a repair.
+        let is_repair = signals.those(replicas, Sound).count() < copies;
+        let is_urgent = is_repair || is_due(Some(planner.rest(situation)), ahead);
+        let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
+        let holds_up = |id: &NodeId| {
+            let is_receiver = !replicas.contains(id);
+            if lacks_majority {
+                // A copy to a full disk would stall its receiver.
+                is_gone(id) || (is_receiver && signals.members[id].is_disk_full)
+            } else {
+                is_urgent && is_receiver && (is_gone(id) || self.is_full(id))
+            }
+        };
+        let mut target = shard.target.clone();
+        target.retain(|id| members.contains_key(id) && !holds_up(id));
+
+        // A replica that was to go fills such a gap at no cost.
+        let gaps = copies - target.len();
+        target.extend(signals.those(&(replicas - &shard.target), Sound).take(gaps));
+
+        // Members that have announced their absence must not take a majority with them.
+        let away = Vec::from_iter(target.iter().copied().filter(|id| planner.away_for(*id).is_some()));
+        let away_max = (copies.max(3) - 1) / 2;
+        for id in away.iter().skip(away_max) {
+            target.remove(id);
+        }
+        target
+    }
+
+    fn is_full(&self, id: &NodeId) -> bool {
+        let member = &self.members[id];
+        let quota = Quota { limit_bytes: member.limit_bytes(), flaw: None };
+        member.lacks_room || quota.stops_copies(self.planned_bytes[id])
     }
 }
 
@@ -126,6 +219,7 @@ impl Situation<'_> {
         if !self.lacks_a_zone(is_counted) || !self.signals.is_measured() {
             return None;
         }
+
         let is_fit = |id: &NodeId| {
             let share = layout.shares.iter().find(|share| share.id == *id);
             share.is_some_and(|share| share.member.takes == Takes::Always)
@@ -135,13 +229,15 @@ impl Situation<'_> {
             let Shard { replicas, target, complete, .. } = &self.map.shards[rank];
             replicas == target && replicas == complete && replicas.iter().all(is_fit)
         });
+
         let mut step = self.step_to(layout, Reason::TooFewCopies(0));
         let mut count = 0;
         for rank in layout.ranks().filter(|rank| after.target(*rank) != layout.target(*rank)) {
             let target = after.target(rank);
             let majority = self.map.copies as usize / 2 + 1;
             assert!(target.len() >= majority, "expected {majority} copies to stay, found {target:?}");
-            step.plan.shards[rank].1 = target;
+            let (_, planned) = &mut step.plan.shards[rank];
+            *planned = target;
             count += 1;
         }
         (count > 0).then_some(Step { reason: Reason::Spare(givers, count), ..step })
@@ -154,11 +250,13 @@ impl Situation<'_> {
         let zoned = self.signals.members.iter().filter(|(_, member)| !member.zone.is_empty());
         plan.zones = zoned.map(|(id, member)| (*id, member.zone.clone())).collect();
         for rank in layout.ranks().filter(|rank| !layout.pieces[*rank].lacks_source) {
-            let (Shard { replicas, target, .. }, new) = (&self.map.shards[rank], layout.target(rank));
+            let Shard { replicas, target, .. } = &self.map.shards[rank];
+            let new = layout.target(rank);
             let mut lost = Vec::from_iter(&(replicas - &new) - &layout.pieces[rank].target);
             lost.sort_by_key(|id| (self.signals.condition(id), !target.contains(id)));
             let gaps = target.len().min(plan.copies as usize).saturating_sub(new.len());
-            plan.shards[rank].1 = lost.into_iter().take(gaps).chain(new).collect();
+            let (_, planned) = &mut plan.shards[rank];
+            *planned = lost.into_iter().take(gaps).chain(new).collect();
         }
         Step { reason, wait: Duration::ZERO, plan }
     }
@@ -168,21 +266,44 @@ impl Situation<'_> {
         let mut layout = layout.clone().improved(last, moves_max);
         layout.keep_moves(layout.first_stage());
         let step = self.step_to(&layout, Reason::TooFewCopies(0));
-        let targets = self.map.shards.iter().zip(&step.plan.shards).filter(|(old, new)| old.target != new.1);
-        let gone: BTreeSet<NodeId> = targets.clone().flat_map(|(old, new)| &old.target - &new.1).collect();
-        let announced = self.intents.leaving.iter().chain(self.intents.away.keys()).copied().collect();
-        let count = targets.clone().count();
-        let leaving = &gone & &announced;
+
+        // For each shard whose target changes, the members that it loses.
+        let mut losses = Vec::new();
+        for (shard, (_, planned)) in self.map.shards.iter().zip(&step.plan.shards) {
+            if shard.target != *planned {
+                losses.push(&shard.target - planned);
+            }
+        }
+        if losses.is_empty() {
+            return None;
+        }
+        Some(Step { reason: self.reason_for(&layout, last, &losses), ..step })
+    }
+
+    /// The most important cause of a step that changes the targets of shards with these `losses`.
+    fn reason_for(self, layout: &Layout, last: Aim, losses: &[BTreeSet<NodeId>]) -> Reason {
+        let gone: BTreeSet<NodeId> = losses.iter().flatten().copied().collect();
+        let shards_losing =
+            |ids: &BTreeSet<NodeId>| losses.iter().filter(|lost| !lost.is_disjoint(ids)).count();
+
         let unsound = &gone - &self.signals.those(&gone, Sound).collect();
-        let without = |ids| targets.clone().filter(|it| !(&it.0.target - &it.1.1).is_disjoint(ids)).count();
-        let reason = match layout.moves.iter().find_map(|it| it.from) {
-            _ if !unsound.is_empty() => Reason::Unsound(unsound.clone(), without(&unsound)),
-            _ if !leaving.is_empty() => Reason::Leaving(leaving.clone(), without(&leaving)),
-            Some(_) if last == Aim::Zones => Reason::TooFewZones(count),
+        if !unsound.is_empty() {
+            let count = shards_losing(&unsound);
+            return Reason::Unsound(unsound, count);
+        }
+
+        let announced = self.intents.leaving.iter().chain(self.intents.away.keys()).copied().collect();
+        let leaving = &gone & &announced;
+        if !leaving.is_empty() {
+            let count = shards_losing(&leaving);
+            return Reason::Leaving(leaving, count);
+        }
+
+        match layout.moves.iter().find_map(|made| made.from) {
+            Some(_) if last == Aim::Zones => Reason::TooFewZones(losses.len()),
             Some(from) => Reason::Full(layout.shares[from].id, layout.moves.len()),
-            None if gone.is_empty() => Reason::TooFewCopies(count),
+            None if gone.is_empty() => Reason::TooFewCopies(losses.len()),
             None => Reason::NoRoom(gone),
-        };
-        (count > 0).then_some(Step { reason, ..step })
+        }
     }
 }

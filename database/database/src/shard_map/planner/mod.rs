@@ -30,9 +30,10 @@ use synod_raft::Index;
 
 use self::absences::Absences;
 pub use self::assessment::{Assessment, Remedy};
+use self::draft::Deadlines;
 pub use self::obstacles::{Obstacle, Obstacles};
 use self::timers::Timers;
-use super::layout::{Aim, Layout, Move, QUOTA_ASSUMED, Share};
+use super::layout::{Aim, Layout, Need, QUOTA_ASSUMED, Share};
 use super::{Condition, Intents, Plan, Shard, ShardChange, ShardMap};
 use crate::ShardFlaw;
 use crate::codec::{record, variants};
@@ -87,7 +88,7 @@ impl fmt::Display for AutoMode {
 pub struct PlannerConfig {
     /// A replica is replaced when it has not been sound for this time.
     pub replace_after: Duration,
-    /// The same for an absent replica of a shard that has lost its majority.
+    /// An absent replica of a shard that has lost its majority is replaced after this time.
     pub replace_majority_after: Duration,
     /// Load is spread when a member has had too much for this time.
     pub load_lasts: Duration,
@@ -166,6 +167,7 @@ pub(crate) struct ShardSignals {
 }
 
 impl Signals {
+    /// Those of `ids` that are in this condition.
     fn those(&self, ids: &BTreeSet<NodeId>, condition: Condition) -> impl Iterator<Item = NodeId> {
         ids.iter().copied().filter(move |id| self.condition(id) == condition)
     }
@@ -309,13 +311,16 @@ impl Reason {
 /// The planner at one member.
 #[derive(Debug, Default)]
 pub(crate) struct Planner {
+    /// The time of the last observation.
     now: Duration,
     timers: BTreeMap<NodeId, Timers>,
     /// When the sizes of all shards were last known.
     measured_at: Option<Duration>,
     absences: Absences,
-    /// The peaks of the bytes of all shards together, in this period and in the one before.
-    peaks: [u64; 2],
+    /// The peak of the bytes of all shards together, since `period_began`.
+    peak_bytes: u64,
+    /// That peak in the period before.
+    former_peak_bytes: u64,
     period_began: Duration,
     last_plan: LastPlan,
     /// The last step that was due.
@@ -367,90 +372,127 @@ impl Situation<'_> {
             replicas != target && seen.has_sound_replica && can_end
         })
     }
+
+    /// The split that may let a repair go on for which no member has room.
+    fn split_for_room(self, layout: &Layout) -> Option<Step> {
+        let bytes_max = self.split_bytes(layout, layout.quotas().least);
+
+        // A smaller shard may fit where the whole does not.
+        let is_stuck = |rank| layout.need(rank).is_some_and(|need| layout.has_taker_for_part(&need));
+        if let Some(step) = self.split(layout, bytes_max, is_stuck) {
+            return Some(step);
+        }
+
+        // So may a part of a shard that is in its way.
+        let step = self.split(layout, bytes_max, |_| true)?;
+        let is_blocked = |rank: usize| {
+            let is_urgent = |need: Need| need.aim < Aim::Room && layout.has_taker_for_part(&need);
+            !layout.pieces[rank].lacks_source && layout.need(rank).is_some_and(is_urgent)
+        };
+        layout.ranks().any(is_blocked).then_some(step)
+    }
 }
 
 impl Planner {
     /// The step that is due first, in the situation that was observed last, and the obstacles to
     /// others. The caller proposes the step if its wait is over.
-    pub fn advise(&mut self, it: Situation<'_>) -> (Option<Step>, Obstacles) {
-        let is_on = it.map.is_divided() && it.mode != AutoMode::Off;
-        let steps = is_on.then(|| self.repair(it).into_iter().chain(self.upkeep(it)));
-        let step = steps.and_then(|steps| steps.min_by_key(|step| step.wait));
-        let obstacles = self.obstacles(it, step.is_some());
-        self.proposed = step.clone().filter(|step| step.wait.is_zero()).or(self.proposed.take());
+    pub fn advise(&mut self, situation: Situation<'_>) -> (Option<Step>, Obstacles) {
+        let is_on = situation.map.is_divided() && situation.mode != AutoMode::Off;
+        let step = if is_on {
+            [self.repair(situation), self.upkeep(situation)]
+                .into_iter()
+                .flatten()
+                .min_by_key(|step| step.wait)
+        } else {
+            None
+        };
+        let obstacles = self.obstacles(situation, step.is_some());
+        if step.as_ref().is_some_and(|step| step.wait.is_zero()) {
+            self.proposed = step.clone();
+        }
         (step, obstacles)
     }
 
     /// The rest of the pause after an operator's plan.
-    fn rest(&self, it: Situation<'_>) -> Duration {
-        if self.last_plan.is_own { Duration::ZERO } else { self.pause(it) }
+    fn rest(&self, situation: Situation<'_>) -> Duration {
+        if self.last_plan.is_own { Duration::ZERO } else { self.pause(situation) }
     }
 
-    /// The same after any plan.
-    fn pause(&self, it: Situation<'_>) -> Duration {
-        it.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
+    /// The rest of the pause after the last plan, whoever has made it.
+    fn pause(&self, situation: Situation<'_>) -> Duration {
+        situation.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
     }
 
     /// The first step for copies or for room.
-    fn repair(&self, it: Situation<'_>) -> Option<Step> {
+    fn repair(&self, situation: Situation<'_>) -> Option<Step> {
         // An older version reports no sizes, so a repair does not wait for them for ever.
-        let patience = it.config.replace_after.max(it.config.replace_majority_after);
-        let is_measured = it.signals.is_measured();
-        self.measured_at.filter(|at| is_measured || self.now - *at >= patience)?;
-        let deadlines = it.signals.members.keys().flat_map(|id| self.deadlines(it, *id)).flatten();
-        let waits = BTreeSet::from_iter(deadlines.chain([Duration::ZERO, self.rest(it)]));
-        waits.into_iter().take(FORECASTS_MAX).find_map(|wait| {
-            let layout = self.layout(it, Some(wait));
-            // A smaller shard may fit where the whole does not.
-            let is_stuck = |(aim, mut moves): (Aim, Vec<Move>)| {
-                moves.retain(|it| layout.is_taken(*it, aim) && !layout.is_pinned(*it, aim));
-                let mut takers = moves.iter().map(|it| &layout.shares[it.to]);
-                aim <= Aim::Room && takers.any(|taker| !taker.is_nearly_full() && !taker.member.lacks_room)
-            };
-            let bytes_max = it.split_bytes(&layout, layout.quotas().least);
-            let split = || it.split(&layout, bytes_max, |rank| layout.need(rank).is_some_and(is_stuck));
-            // So may a part of a shard that is in its way.
-            let need = |rank: usize| layout.need(rank).filter(|_| !layout.pieces[rank].lacks_source);
-            let is_blocked = |rank| need(rank).filter(|need| need.0 < Aim::Room).is_some_and(is_stuck);
-            let split_any =
-                || it.split(&layout, bytes_max, |_| true).filter(|_| layout.ranks().any(is_blocked));
-            let step = it.improve(&layout, Aim::RoomAtPeak, if is_measured { usize::MAX } else { 0 });
-            let step = match step {
-                Some(step) => step,
-                None if it.is_copying() => return None,
-                None => it.shed(&layout).or_else(split).or_else(split_any)?,
-            };
-            // An operator may be about to add the missing copies, but a single one cannot wait.
-            let is_exposed = it.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
-            let is_early =
-                wait < self.rest(it) && matches!(step.reason, Reason::TooFewCopies(_)) && !is_exposed;
-            (!is_early).then_some(Step { wait, ..step })
-        })
+        let patience = situation.config.replace_after.max(situation.config.replace_majority_after);
+        let is_measured = situation.signals.is_measured();
+        let measured_at = self.measured_at?;
+        if !is_measured && self.now - measured_at < patience {
+            return None;
+        }
+
+        // The moments to look at: now, the end of the pause, and the deadlines of the members.
+        let mut waits = BTreeSet::from([Duration::ZERO, self.rest(situation)]);
+        for id in situation.signals.members.keys() {
+            let Deadlines { failed, behind, absent } = self.deadlines(situation, *id);
+            waits.extend([failed, behind, absent].into_iter().flatten());
+        }
+        waits.into_iter().take(FORECASTS_MAX).find_map(|wait| self.repair_after(situation, wait))
+    }
+
+    /// The step for copies or for room that is due after `wait`, if nothing else happens.
+    fn repair_after(&self, situation: Situation<'_>, wait: Duration) -> Option<Step> {
+        let layout = self.layout(situation, Some(wait));
+        let moves_max = if situation.signals.is_measured() { usize::MAX } else { 0 };
+        let step = match situation.improve(&layout, Aim::RoomAtPeak, moves_max) {
+            Some(step) => step,
+            None if situation.is_copying() => return None,
+            None => situation.shed(&layout).or_else(|| situation.split_for_room(&layout))?,
+        };
+
+        // An operator may be about to add the missing copies, but a single one cannot wait.
+        let is_exposed = situation.map.copies > 1 && layout.pieces.iter().any(|piece| piece.has_one_copy);
+        let is_early =
+            wait < self.rest(situation) && matches!(step.reason, Reason::TooFewCopies(_)) && !is_exposed;
+        (!is_early).then_some(Step { wait, ..step })
     }
 
     /// The first step for a preference.
-    fn upkeep(&self, it: Situation<'_>) -> Option<Step> {
-        if !it.signals.is_measured() || it.is_copying() || self.awaits_return() {
+    fn upkeep(&self, situation: Situation<'_>) -> Option<Step> {
+        if !situation.signals.is_measured() || situation.is_copying() || self.awaits_return() {
             return None;
         }
-        let layout = &self.layout(it, Some(Duration::ZERO));
-        let wait = match self.last_plan {
-            LastPlan { is_by_load: true, .. } => self.pause(it),
-            _ if layout.shares.iter().any(Share::is_tight) => Duration::ZERO,
-            _ => self.rest(it),
+        let layout = &self.layout(situation, Some(Duration::ZERO));
+        let wait = if self.last_plan.is_by_load {
+            self.pause(situation)
+        } else if layout.shares.iter().any(Share::is_tight) {
+            Duration::ZERO
+        } else {
+            self.rest(situation)
         };
-        if it.mode != AutoMode::On {
-            return it.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
+        if situation.mode != AutoMode::On {
+            return situation.improve(layout, Aim::Zones, MOVES_MAX).map(|step| Step { wait, ..step });
         }
-        let bytes_max = it.split_bytes(layout, layout.quotas().median);
-        let by_size = (it.merge(layout).or_else(|| it.improve(layout, Aim::Zones, MOVES_MAX)))
-            .or_else(|| it.split(layout, bytes_max, |rank| !layout.pieces[rank].is_pinned))
-            .or_else(|| it.gather(layout).or_else(|| it.improve(layout, Aim::Balance, MOVES_MAX)));
+
+        let bytes_max = situation.split_bytes(layout, layout.quotas().median);
+        let by_size = situation
+            .merge(layout)
+            .or_else(|| situation.improve(layout, Aim::Zones, MOVES_MAX))
+            .or_else(|| situation.split(layout, bytes_max, |rank| !layout.pieces[rank].is_pinned))
+            .or_else(|| situation.gather(layout))
+            .or_else(|| situation.improve(layout, Aim::Balance, MOVES_MAX));
+        if let Some(step) = by_size {
+            return Some(Step { wait, ..step });
+        }
+
         let by_load = layout.shares.iter().enumerate().filter_map(|(at, share)| {
-            let left = self.timers.get(&share.id)?.busy.until(it.config.load_lasts)?;
-            Some(Step { wait: left.max(self.pause(it)), ..it.spread_load(layout, at).ok()? })
+            let left = self.timers.get(&share.id)?.busy.until(situation.config.load_lasts)?;
+            let step = situation.spread_load(layout, at).ok()?;
+            Some(Step { wait: left.max(self.pause(situation)), ..step })
         });
-        by_size.map(|step| Step { wait, ..step }).or_else(|| by_load.min_by_key(|step| step.wait))
+        by_load.min_by_key(|step| step.wait)
     }
 
     /// The rest of a member's announced absence.
@@ -471,5 +513,15 @@ impl Planner {
 impl Layout {
     fn quotas(&self) -> Quotas {
         Quotas::of(self.shares.iter().map(|share| share.member.quota_bytes))
+    }
+
+    /// Whether a need is for copies or for room, and a member with some room would take the shard.
+    fn has_taker_for_part(&self, need: &Need) -> bool {
+        need.aim <= Aim::Room
+            && need.moves.iter().any(|&the_move| {
+                let taker = &self.shares[the_move.to];
+                let has_some_room = !taker.is_nearly_full() && !taker.member.lacks_room;
+                has_some_room && self.is_taken(the_move, need.aim) && !self.is_pinned(the_move, need.aim)
+            })
     }
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use synod_machine::NodeId;
 use synod_storage::kv::{Span, successor};
 
 use super::{AutoMode, Planner, Situation};
 use crate::shard_map::Condition;
-use crate::shard_map::layout::{Aim, Layout, Takes};
+use crate::shard_map::layout::{Aim, Layout, Need, Takes};
 
 /// The ranks of the shards that miss an aim, by that aim and by what keeps them from it.
 #[doc(hidden)]
@@ -38,66 +39,120 @@ pub enum Obstacle {
     Uneven,
 }
 
+/// What the obstacles of all shards are judged by.
+struct Survey<'a> {
+    situation: Situation<'a>,
+    /// The present layout, without the members that are down.
+    layout: &'a Layout,
+    /// That layout when the planner has done all that it can.
+    best: Layout,
+    is_measured: bool,
+    /// Whether a move is under way, and the planner has no step meanwhile.
+    awaits_move: bool,
+}
+
 impl Planner {
     /// The obstacles of all shards. There is none to a repair that only waits for its time.
-    pub(super) fn obstacles(&self, it: Situation<'_>, has_step: bool) -> Obstacles {
-        let layout = self.layout(it, None);
+    pub(super) fn obstacles(&self, situation: Situation<'_>, has_step: bool) -> Obstacles {
         let mut obstacles = Obstacles::new();
-        let best = layout.clone().improved(Aim::Zones, usize::MAX);
-        let is_measured = it.signals.is_measured();
-        let is_away = |id: &_| self.away_for(*id).is_some();
-        let is_moving = it.map.shards.iter().any(|shard| shard.replicas != shard.target);
-        let needs = layout.ranks().filter_map(|rank| Some((rank, layout.need(rank)?.0)));
-        for (rank, aim) in needs.filter(|_| it.map.is_divided()) {
-            let piece = &layout.pieces[rank];
-            let Span { start, end } = it.map.span(rank);
-            let lost = &it.map.shards[rank].target - &piece.target;
-            let is_awaited = !lost.is_empty() && !piece.target.iter().any(is_away) && !piece.lacks_majority;
-            let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
-            let is_one_key = end == Some(successor(&start)) && layout.targets[rank].iter().any(is_filled);
-            // These moves are still needed when the planner has done all that it can.
-            let mut left = best.need(rank).filter(|need| need.0 == aim).map(|need| need.1);
-            left.iter_mut().for_each(|it| it.retain(|it| best.shares[it.to].member.takes <= Takes::IfNeeded));
-            let obstacle = match left.as_deref() {
-                _ if piece.lacks_source => Obstacle::NoSource,
-                _ if is_awaited && lost.iter().all(is_away) => Obstacle::Away,
-                _ if aim == Aim::Zones && it.intents.away.keys().any(is_away) => Obstacle::Away,
-                _ if !is_measured => Obstacle::Unmeasured,
-                Some(_) if aim == Aim::Room && is_one_key => Obstacle::SingleKey,
-                Some([]) => Obstacle::NoMember,
-                left if it.mode == AutoMode::Off && (left.is_none() || aim == Aim::Room) => Obstacle::Off,
-                Some(moves) if best.is_pinned(moves[0], aim) => Obstacle::Pinned,
-                Some(moves) if moves.iter().any(|it| best.is_spare_in_vain(*it)) => Obstacle::ZoneOut,
-                Some(moves) if moves.iter().any(|it| !best.is_welcome(*it, aim)) => Obstacle::Suspect,
-                Some(_) => Obstacle::NoRoom,
-                None if is_moving && !has_step => Obstacle::Copying,
-                None => continue,
-            };
+        if !situation.map.is_divided() {
+            return obstacles;
+        }
+        let layout = self.layout(situation, None);
+        let is_moving = situation.map.shards.iter().any(|shard| shard.replicas != shard.target);
+        let survey = Survey {
+            situation,
+            layout: &layout,
+            best: layout.clone().improved(Aim::Zones, usize::MAX),
+            is_measured: situation.signals.is_measured(),
+            awaits_move: is_moving && !has_step,
+        };
+
+        for rank in layout.ranks() {
+            let Some(Need { aim, .. }) = layout.need(rank) else { continue };
+            let Some(obstacle) = self.obstacle(&survey, rank, aim) else { continue };
+
             // A sound replica counts as lost only because its member is about to be away.
-            let sound = it.signals.those(&(&lost & &piece.replicas), Condition::Sound).count();
-            let is_complete = piece.target.len() + sound >= it.map.copies as usize;
+            let piece = &layout.pieces[rank];
+            let lost = &situation.map.shards[rank].target - &piece.target;
+            let sound = situation.signals.those(&(&lost & &piece.replicas), Condition::Sound).count();
+            let is_complete = piece.target.len() + sound >= situation.map.copies as usize;
             let aim = if aim == Aim::Copies && is_complete { Aim::Evacuation } else { aim };
             obstacles.entry((aim, obstacle)).or_default().push(rank);
         }
-        if it.map.is_divided() && is_measured && !has_step {
-            self.add_load_obstacles(it, &layout, &mut obstacles);
+        if survey.is_measured && !has_step {
+            self.add_load_obstacles(situation, &layout, &mut obstacles);
         }
         obstacles
     }
 
+    /// What keeps a shard from the aim that it misses.
+    fn obstacle(&self, survey: &Survey<'_>, rank: usize, aim: Aim) -> Option<Obstacle> {
+        let Survey { situation, layout, best, .. } = survey;
+        let piece = &layout.pieces[rank];
+        if piece.lacks_source {
+            return Some(Obstacle::NoSource);
+        }
+
+        let is_away = |id: &NodeId| self.away_for(*id).is_some();
+        let lost = &situation.map.shards[rank].target - &piece.target;
+        let can_wait = !piece.target.iter().any(is_away) && !piece.lacks_majority;
+        let awaits_lost = !lost.is_empty() && lost.iter().all(is_away) && can_wait;
+        let awaits_zone = aim == Aim::Zones && situation.intents.away.keys().any(is_away);
+        if awaits_lost || awaits_zone {
+            return Some(Obstacle::Away);
+        }
+        if !survey.is_measured {
+            return Some(Obstacle::Unmeasured);
+        }
+
+        // These moves are still needed when the planner has done all that it can.
+        let Some(Need { mut moves, .. }) = best.need(rank).filter(|need| need.aim == aim) else {
+            if situation.mode == AutoMode::Off {
+                return Some(Obstacle::Off);
+            }
+            return survey.awaits_move.then_some(Obstacle::Copying);
+        };
+        moves.retain(|the_move| best.shares[the_move.to].member.takes <= Takes::IfNeeded);
+
+        let Span { start, end } = situation.map.span(rank);
+        let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
+        let is_one_key = end == Some(successor(&start)) && layout.targets[rank].iter().any(is_filled);
+        Some(if aim == Aim::Room && is_one_key {
+            Obstacle::SingleKey
+        } else if moves.is_empty() {
+            Obstacle::NoMember
+        } else if aim == Aim::Room && situation.mode == AutoMode::Off {
+            Obstacle::Off
+        } else if best.is_pinned(moves[0], aim) {
+            Obstacle::Pinned
+        } else if moves.iter().any(|the_move| best.is_spare_in_vain(*the_move)) {
+            Obstacle::ZoneOut
+        } else if moves.iter().any(|the_move| !best.is_welcome(*the_move, aim)) {
+            Obstacle::Suspect
+        } else {
+            Obstacle::NoRoom
+        })
+    }
+
     /// Names the busiest shard of each member that has had too many changes for long enough.
-    fn add_load_obstacles(&self, it: Situation<'_>, layout: &Layout, obstacles: &mut Obstacles) {
+    fn add_load_obstacles(&self, situation: Situation<'_>, layout: &Layout, obstacles: &mut Obstacles) {
         for (at, share) in layout.shares.iter().enumerate() {
-            let left = self.timers.get(&share.id).and_then(|timers| timers.busy.until(it.config.load_lasts));
+            let left =
+                self.timers.get(&share.id).and_then(|timers| timers.busy.until(situation.config.load_lasts));
             let busiest = share.ranks.iter().copied().max_by_key(|rank| layout.pieces[*rank].changes);
-            let (Some(Duration::ZERO), Some(rank)) = (left, busiest) else { continue };
-            let obstacle = if it.mode != AutoMode::On {
+            let Some(rank) = busiest else { continue };
+            if left != Some(Duration::ZERO) {
+                continue;
+            }
+
+            let obstacle = if situation.mode != AutoMode::On {
                 Obstacle::Off
             } else if self.awaits_return() {
                 Obstacle::Away
-            } else if it.is_copying() {
+            } else if situation.is_copying() {
                 Obstacle::Copying
-            } else if let Err(obstacle) = it.spread_load(layout, at) {
+            } else if let Err(obstacle) = situation.spread_load(layout, at) {
                 obstacle
             } else {
                 continue;

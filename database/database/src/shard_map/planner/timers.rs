@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::{LastPlan, Planner, Reason, Situation};
+use super::{LastPlan, MemberSignals, Planner, PlannerConfig, Reason, Signals, Situation};
 use crate::ShardFlaw;
-use crate::shard_map::Condition::{Absent, Behind};
+use crate::shard_map::Condition::{self, Absent, Behind};
 
 /// A whole zone is more likely cut off than lost, so its members get this multiple of the time.
 const ZONE_PATIENCE: u32 = 3;
@@ -27,10 +27,13 @@ const RELAPSES_NOTABLE: u32 = 2;
 pub struct Timers {
     /// It runs while the member is absent or corrupt, unless it is away by announcement.
     pub failed: Timer,
+    /// It runs while the member is out of touch.
     pub absent: Timer,
+    /// It runs while the member is behind, unless it is away by announcement.
     pub behind: Timer,
     /// It runs while the member has more than one and a half times the mean number of changes.
     pub busy: Timer,
+    /// When it has returned from its last absence; `None` while it is absent.
     returned_at: Option<Duration>,
     failures: Failures,
 }
@@ -58,6 +61,20 @@ impl Failures {
     }
 }
 
+/// What one observation shows of a member.
+struct Sample {
+    now: Duration,
+    /// The time since the observation before.
+    passed: Duration,
+    condition: Condition,
+    /// The multiple of the usual time that it gets if it has failed.
+    patience: u32,
+    /// Whether its failures do not count.
+    is_excused: bool,
+    /// Whether it has too many changes; `None` while some shard is not measured.
+    is_busy: Option<bool>,
+}
+
 impl Timers {
     /// Whether the member has failed too much lately to get shards that can go elsewhere.
     pub fn is_suspect(&self, limit: Duration) -> bool {
@@ -71,6 +88,39 @@ impl Timers {
         self.is_suspect(limit) && (self.failures.count > 1 || self.failures.relapses >= RELAPSES_NOTABLE)
     }
 
+    fn advance(&mut self, sample: Sample, config: &PlannerConfig) {
+        let Sample { now, passed, condition, patience, is_excused, is_busy } = sample;
+        let limit = config.replace_after;
+        let is_absent = condition == Absent;
+        let has_failed = condition > Behind;
+        let has_stayed_sound = !self.failed.is_running() && !has_failed;
+
+        let mut is_relapse = false;
+        if is_absent {
+            let returned_at = self.returned_at.take();
+            is_relapse = returned_at.is_some_and(|at| now - at < limit);
+        } else if self.absent.is_running() {
+            self.returned_at = Some(now);
+        }
+
+        let is_behind = condition == Behind && !is_excused;
+        let is_busy = is_busy.unwrap_or(self.busy.is_running());
+        self.failed.run(passed, passed / 2, limit, if has_failed { patience } else { 0 });
+        self.absent.run(passed, passed / 2, config.replace_majority_after, is_absent.into());
+        self.behind.run(passed, passed.saturating_mul(CAUGHT_UP_FACTOR), limit, is_behind.into());
+        self.busy.run(passed, passed / 2, config.load_lasts, is_busy.into());
+
+        if is_excused {
+            // An announced absence may be the repair, so the member begins anew.
+            self.failed.sum = Duration::ZERO;
+            self.failures = Failures::default();
+        } else if is_relapse {
+            self.failed.sum = self.failed.sum.saturating_add(limit / RELAPSE_DIVISOR);
+            self.failures.relapses = self.failures.relapses.saturating_add(1);
+        }
+        self.note_failures(has_stayed_sound.then_some(passed), limit);
+    }
+
     /// Follows the timers. The member has been neither absent nor corrupt for `sound` since the
     /// last call. One that is too slow for its shards catches up without them, so that is a failure
     /// too.
@@ -81,10 +131,11 @@ impl Timers {
             Some(time) if !is_due => failures.sound_for.saturating_add(time),
             _ => Duration::ZERO,
         };
-        if failures.sound_for > failures.probation(limit).saturating_add(limit.saturating_mul(MEMORY_FACTOR))
-        {
+        let memory = failures.probation(limit).saturating_add(limit.saturating_mul(MEMORY_FACTOR));
+        if failures.sound_for > memory {
             *failures = Failures::default();
         }
+
         if is_due && !failures.is_on_probation {
             failures.count = failures.count.saturating_add(1);
             failures.is_on_probation = true;
@@ -109,22 +160,33 @@ pub struct Timer {
 impl Timer {
     /// The time until it reaches a limit; `None` while it runs down.
     pub fn until(self, limit: Duration) -> Option<Duration> {
-        (self.divisor > 0).then(|| limit.saturating_sub(self.sum).saturating_mul(self.divisor))
+        self.is_running().then(|| limit.saturating_sub(self.sum).saturating_mul(self.divisor))
     }
 
-    /// Adds the time `up` if it has held since the last call, and takes `down` off if not.
-    fn run(&mut self, (up, down): (Duration, Duration), limit: Duration, divisor: u32) {
-        let more = up.checked_div(self.divisor).map(|part| self.sum.saturating_add(part).min(limit));
-        *self = Timer { sum: more.unwrap_or(self.sum.saturating_sub(down)), divisor };
+    fn is_running(self) -> bool {
+        self.divisor > 0
+    }
+
+    /// Adds the time `up` if it has held since the last call, and takes `down` off if not. The new
+    /// `divisor` counts from now on.
+    fn run(&mut self, up: Duration, down: Duration, limit: Duration, divisor: u32) {
+        self.sum = if self.is_running() {
+            self.sum.saturating_add(up / self.divisor).min(limit)
+        } else {
+            self.sum.saturating_sub(down)
+        };
+        self.divisor = divisor;
     }
 }
 
 impl Planner {
     /// Advances the timers, and notices a new plan.
-    pub fn observe(&mut self, now: Duration, it: Situation<'_>) {
-        let (Situation { map, signals, config, .. }, passed) = (it, now - self.now);
+    pub fn observe(&mut self, now: Duration, situation: Situation<'_>) {
+        let Situation { map, signals, config, .. } = situation;
+        let passed = now - self.now;
         self.now = now;
-        self.absences.follow(now, it.intents);
+        self.absences.follow(now, situation.intents);
+
         if self.last_plan.index != map.planned {
             let own = self.proposed.take().filter(|step| step.plan.shards == map.unchanged().shards);
             self.taken = own.map(|step| step.reason);
@@ -135,49 +197,52 @@ impl Planner {
                 is_by_load: matches!(self.taken, Some(Reason::BusyShard(..))),
             };
         }
+
         if now - self.period_began >= config.peak_period {
-            (self.peaks, self.period_began) = ([0, self.peaks[0]], now);
+            self.former_peak_bytes = self.peak_bytes;
+            self.peak_bytes = 0;
+            self.period_began = now;
         }
-        self.peaks[0] = self.peaks[0].max(signals.total(|load| load.bytes));
-        let (is_measured, changes) = (signals.is_measured(), it.sums(|load| load.changes));
-        self.measured_at = Some(self.measured_at.filter(|_| !is_measured).unwrap_or(now));
-        let all = changes.values().copied().fold(0, u64::saturating_add);
-        let usual =
-            config.changes_min.max(all.saturating_mul(3) / (2 * signals.holders().count().max(1) as u64));
+        self.peak_bytes = self.peak_bytes.max(signals.total(|load| load.bytes));
+
+        if signals.is_measured() || self.measured_at.is_none() {
+            self.measured_at = Some(now);
+        }
+
         self.timers.retain(|id, _| signals.members.contains_key(id));
         // A member that is cut off from the leader knows nothing about the others.
-        for (id, member) in signals.members.iter().filter(|_| signals.leader.is_some()) {
-            let [is_absent, is_behind] = [Absent, Behind].map(|condition| member.condition == condition);
-            let mut zone = signals.members.values().filter(|it| it.zone == member.zone);
-            let is_zone = !member.zone.is_empty() && zone.clone().count() > 1;
-            let patience = if is_zone && zone.all(|it| it.condition == Absent) { ZONE_PATIENCE } else { 1 };
-            let forgets = !is_absent && it.flaw == Some(ShardFlaw::PlannerForgetsCrashes);
-            let is_excused = forgets || self.away_for(*id).is_some();
-            let timers = self.timers.entry(*id).or_default();
-            let Timers { failed, absent, behind, busy, returned_at, failures } = timers;
-            let has_stayed_sound = failed.divisor == 0 && member.condition <= Behind;
-            let (limit, slowly) = (config.replace_after, (passed, passed / 2));
-            if !is_absent && absent.divisor > 0 {
-                *returned_at = Some(now);
-            }
-            failed.run(slowly, limit, if member.condition > Behind { patience } else { 0 });
-            let is_relapse = returned_at.take_if(|_| is_absent).is_some_and(|at| now - at < limit);
-            let penalty = limit / RELAPSE_DIVISOR * is_relapse.into();
-            failed.sum = if is_excused { Duration::ZERO } else { failed.sum.saturating_add(penalty) };
-            absent.run(slowly, config.replace_majority_after, is_absent.into());
-            behind.run(
-                (passed, passed.saturating_mul(CAUGHT_UP_FACTOR)),
-                limit,
-                (is_behind && !is_excused).into(),
-            );
-            let is_busy = if is_measured { changes.get(id) > Some(&usual) } else { busy.divisor > 0 };
-            busy.run(slowly, config.load_lasts, is_busy.into());
-            failures.relapses = failures.relapses.saturating_add(is_relapse.into());
-            // An announced absence may be the repair, so the member begins anew.
-            if is_excused {
-                *failures = Failures::default();
-            }
-            timers.note_failures(has_stayed_sound.then_some(passed), limit);
+        if signals.leader.is_some() {
+            self.advance_timers(situation, passed);
         }
+    }
+
+    fn advance_timers(&mut self, situation: Situation<'_>, passed: Duration) {
+        let Situation { signals, config, flaw, .. } = situation;
+        let is_measured = signals.is_measured();
+        let changes = situation.sums(|load| load.changes);
+        let all_changes = changes.values().copied().fold(0, u64::saturating_add);
+        let holders = signals.holders().count().max(1) as u64;
+        let changes_max = config.changes_min.max(all_changes.saturating_mul(3) / (2 * holders));
+
+        for (id, member) in &signals.members {
+            let forgets = member.condition != Absent && flaw == Some(ShardFlaw::PlannerForgetsCrashes);
+            let sample = Sample {
+                now: self.now,
+                passed,
+                condition: member.condition,
+                patience: if signals.is_zone_absent(member) { ZONE_PATIENCE } else { 1 },
+                is_excused: forgets || self.away_for(*id).is_some(),
+                is_busy: is_measured.then(|| changes.get(id) > Some(&changes_max)),
+            };
+            self.timers.entry(*id).or_default().advance(sample, config);
+        }
+    }
+}
+
+impl Signals {
+    /// Whether a member shares its zone with others, and all of that zone are absent.
+    fn is_zone_absent(&self, member: &MemberSignals) -> bool {
+        let mut zone = self.members.values().filter(|other| other.zone == member.zone);
+        !member.zone.is_empty() && zone.clone().count() > 1 && zone.all(|other| other.condition == Absent)
     }
 }

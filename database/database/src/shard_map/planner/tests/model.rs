@@ -262,7 +262,7 @@ impl Model {
         self.run_for(None, &|_, _| ())
     }
 
-    /// The same for a time, if one is given. `judge` sees each step before it is taken.
+    /// As `run`, for a time if one is given. `judge` sees each step before it is taken.
     pub fn run_for(&mut self, seconds: Option<u64>, judge: &dyn Fn(&Model, &Step)) -> Vec<(u64, Reason)> {
         let (began, mut taken) = (self.now, Vec::new());
         let end = seconds.map(|seconds| began + Duration::from_secs(seconds));
