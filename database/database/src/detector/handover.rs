@@ -25,6 +25,8 @@ const GAIN_DIVISOR: u32 = 20;
 const PAUSE_ELECTIONS: u32 = 60;
 /// That pause doubles up to this many times, to about an hour.
 const DOUBLINGS_MAX: u32 = 6;
+/// A hand-over doubles the pause if it follows the last one within this many pauses.
+const SOON_PAUSES: u32 = 4;
 /// The election timeouts between two attempts of a stalled leader.
 const RETRY_ELECTIONS: u32 = 4;
 /// A sound disk is this many times as fast as a stalled one.
@@ -34,25 +36,56 @@ const SOUND_FACTOR: u32 = 4;
 pub(super) struct Handover {
     /// Since when some member has been better.
     outdone_since: Option<Mono>,
-    /// The last hand-over that this node has seen, and how often its pause was doubled.
-    last: Option<(Mono, u32)>,
+    /// The last hand-over that this node has seen.
+    last: Option<Pause>,
     /// This node's own last attempt.
-    attempt: Option<(NodeId, Mono)>,
-    /// The commit index at two recent times, the older one first, and the time of the newer one.
-    commits: (Index, Index, Mono),
+    attempt: Option<Attempt>,
+    /// The commit index at the sample before the last. A successor must have these entries.
+    older_commit: Index,
+    /// The commit index at the last sample, and the time of that.
+    newer_commit: Index,
+    sampled_at: Mono,
+}
+
+/// The time after a hand-over in which a slow leader stays.
+#[derive(Clone, Copy, Debug)]
+struct Pause {
+    since: Mono,
+    doublings: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    to: NodeId,
+    at: Mono,
+}
+
+/// The order of successors, from the best to the worst. An earlier field outweighs the later ones.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_lacking: bool,
+    is_no_better: bool,
+    is_away: bool,
+    has_failed: bool,
+    /// Its [`Report::delay`], in multiples of the least gain.
+    delay: u128,
+    matched: Reverse<Index>,
+    heard: Reverse<Mono>,
+    id: NodeId,
 }
 
 impl Handover {
     /// Notes a hand-over between any two members.
     pub fn note(&mut self, now: Mono, unit: Duration) {
-        self.last = Some(match self.last {
+        let doublings = match self.last {
             // These are messages of the same one.
-            Some((at, doublings)) if now.since(at) < unit => (now, doublings),
-            Some((at, doublings)) if now.since(at) < pause(doublings, unit) * 4 => {
-                (now, DOUBLINGS_MAX.min(doublings + 1))
+            Some(last) if now.since(last.since) < unit => last.doublings,
+            Some(last) if now.since(last.since) < last.length(unit) * SOON_PAUSES => {
+                DOUBLINGS_MAX.min(last.doublings + 1)
             }
-            _ => (now, 0),
-        });
+            _ => 0,
+        };
+        self.last = Some(Pause { since: now, doublings });
     }
 
     pub fn is_comparing(&self) -> bool {
@@ -60,8 +93,10 @@ impl Handover {
     }
 }
 
-fn pause(doublings: u32, unit: Duration) -> Duration {
-    unit * (PAUSE_ELECTIONS << doublings)
+impl Pause {
+    fn length(self, unit: Duration) -> Duration {
+        unit * (PAUSE_ELECTIONS << self.doublings)
+    }
 }
 
 impl Detector {
@@ -71,34 +106,31 @@ impl Detector {
             let delay = self.fresh_report(*id, now).and_then(|report| report.delay);
             // Smaller differences are noise.
             let delay = delay.map(|delay| delay.as_nanos() / (self.unit / GAIN_DIVISOR).as_nanos().max(1));
-            let has_failed = self.handover.attempt.is_some_and(|(tried, _)| tried == *id);
-            let is_lacking = !self.is_ready(*id, now, raft);
-            let is_no_better = self.own.is_stalled(now) && !self.is_sound(*id, now, raft);
-            (
-                is_lacking,
-                is_no_better,
-                self.away.contains(id),
-                has_failed,
-                delay.unwrap_or(u128::MAX),
-                Reverse((progress.matched, progress.heard)),
-                *id,
-            )
+            Rank {
+                is_lacking: !self.is_ready(*id, now, raft),
+                is_no_better: self.own.is_stalled(now) && !self.is_sound(*id, now, raft),
+                is_away: self.away.contains(id),
+                has_failed: self.handover.attempt.is_some_and(|attempt| attempt.to == *id),
+                delay: delay.unwrap_or(u128::MAX),
+                matched: Reverse(progress.matched),
+                heard: Reverse(progress.heard),
+                id: *id,
+            }
         };
         let may_lead =
             |id: &NodeId| raft.configuration().voters.contains(id) && !raft.is_follower_recovering(*id);
         let reachable = raft.progress()?.iter().filter(|(id, progress)| may_lead(id) && !progress.down);
-        reachable.map(rank).min().map(|(.., id)| id)
+        reachable.map(rank).min().map(|best| best.id)
     }
 
     /// Whether a follower answers, is not stalled, and has nearly all entries. Proposals stop until
     /// it has the others.
     fn is_ready(&self, id: NodeId, now: Mono, raft: &Raft) -> bool {
-        let is_sound = |report: Report| !report.is_stalled;
-        raft.progress().and_then(|peers| peers.get(&id)).is_some_and(|progress| {
-            now.since(progress.heard) < self.unit
-                && matches!(progress.mode, Mode::Replicate(_))
-                && progress.matched >= self.handover.commits.0
-        }) && self.fresh_report(id, now).is_none_or(is_sound)
+        let Some(progress) = raft.progress().and_then(|peers| peers.get(&id)) else { return false };
+        now.since(progress.heard) < self.unit
+            && matches!(progress.mode, Mode::Replicate(_))
+            && progress.matched >= self.handover.older_commit
+            && self.fresh_report(id, now).is_none_or(|report| !report.is_stalled)
     }
 
     /// Whether a member is known to be stalled or damaged.
@@ -111,7 +143,7 @@ impl Detector {
 
     fn fresh_report(&self, id: NodeId, now: Mono) -> Option<Report> {
         let peer = self.peers.get(&id).filter(|peer| !peer.is_down)?;
-        peer.report.filter(|(at, _)| now.since(*at) < self.unit * 2).map(|(_, report)| report)
+        peer.report_within(now, self.unit * 2)
     }
 
     /// See [`Report::delay`].
@@ -149,16 +181,25 @@ impl Detector {
 
     /// The member to hand over to now.
     pub(super) fn review_leadership(&mut self, now: Mono, raft: &Raft) -> Option<NodeId> {
-        let (unit, handover) = (self.unit, &mut self.handover);
-        if now.since(handover.commits.2) >= unit / 2 {
-            handover.commits = (handover.commits.1, raft.commit(), now);
+        let unit = self.unit;
+        let handover = &mut self.handover;
+        if now.since(handover.sampled_at) >= unit / 2 {
+            handover.older_commit = handover.newer_commit;
+            handover.newer_commit = raft.commit();
+            handover.sampled_at = now;
         }
-        let since = handover.outdone_since.take();
-        handover.attempt.take_if(|(_, at)| now.since(*at) >= unit * PAUSE_ELECTIONS);
-        let has_just_tried = handover.attempt.is_some_and(|(_, at)| now.since(at) < unit * RETRY_ELECTIONS);
+
+        // The comparison begins anew, unless this review confirms it.
+        let outdone_since = handover.outdone_since.take();
+        if handover.attempt.is_some_and(|attempt| now.since(attempt.at) >= unit * PAUSE_ELECTIONS) {
+            handover.attempt = None;
+        }
+        let has_just_tried =
+            handover.attempt.is_some_and(|attempt| now.since(attempt.at) < unit * RETRY_ELECTIONS);
         if !raft.is_established() || has_just_tried || self.flaw == Some(DetectorFlaw::NeverHandsOver) {
             return None;
         }
+
         let to = self.successor(now, raft)?;
         let is_flawed = self.flaw == Some(DetectorFlaw::HandsOverToEquals);
         let motive = if is_flawed && self.own.sync(now) >= unit / 4 {
@@ -175,10 +216,15 @@ impl Detector {
             Motive::Away
         } else {
             let motive = self.compare(to, now, raft)?;
-            let since = *self.handover.outdone_since.insert(since.unwrap_or(now));
-            (now.since(since) >= unit * COMPARED_ELECTIONS).then_some(motive)?
+            let since = outdone_since.unwrap_or(now);
+            if now.since(since) < unit * COMPARED_ELECTIONS {
+                self.handover.outdone_since = Some(since);
+                return None;
+            }
+            motive
         };
-        (self.handover.attempt, self.handover.outdone_since) = (Some((to, now)), None);
+
+        self.handover.attempt = Some(Attempt { to, at: now });
         self.handover.note(now, self.unit);
         self.notify(Notice::Handover { to, motive });
         Some(to)
@@ -186,12 +232,13 @@ impl Detector {
 
     /// The motive for a hand-over, if that member is so much better at this moment.
     fn compare(&self, to: NodeId, now: Mono, raft: &Raft) -> Option<Motive> {
-        if self.handover.last.is_some_and(|(at, doublings)| now.since(at) < pause(doublings, self.unit)) {
+        if self.handover.last.is_some_and(|pause| now.since(pause.since) < pause.length(self.unit)) {
             return None;
         }
         let sync = self.timing.sync;
-        let (here, there) = (self.own_delay(now, raft)? + sync, self.fresh_report(to, now)?.delay? + sync);
-        (here >= there * 2 && here - there >= self.unit / GAIN_DIVISOR)
-            .then_some(Motive::Slower { here, there })
+        let here = self.own_delay(now, raft)? + sync;
+        let there = self.fresh_report(to, now)?.delay? + sync;
+        let is_worth_it = here >= there * 2 && here - there >= self.unit / GAIN_DIVISOR;
+        is_worth_it.then_some(Motive::Slower { here, there })
     }
 }

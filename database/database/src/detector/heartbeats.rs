@@ -26,10 +26,14 @@ pub(super) struct Heartbeats {
     /// Whether that member is still known to lead.
     pub is_current: bool,
     config: Config,
+    /// The leader's longer interval.
     at_rest: Duration,
     gaps: Gaps,
-    /// The last heartbeat, and the interval that it has announced.
-    last: Option<(Mono, Duration)>,
+    /// When the last heartbeat has arrived.
+    last: Option<Mono>,
+    /// The interval that it has announced; the usual one before the first.
+    announced: Duration,
+    /// When the last gap was added.
     counted_at: Mono,
 }
 
@@ -42,31 +46,44 @@ impl Heartbeats {
             ..Config::default()
         };
         let mut gaps = Gaps::default();
-        (0..FIRST_GAPS).for_each(|_| gaps.add(report.heartbeat, WINDOW_GAPS));
-        let at_rest = report.heartbeat_at_rest;
-        Heartbeats { leader, is_current: true, config, at_rest, gaps, last: None, counted_at: Mono::ZERO }
+        for _ in 0..FIRST_GAPS {
+            gaps.add(report.heartbeat, WINDOW_GAPS);
+        }
+        Heartbeats {
+            leader,
+            is_current: true,
+            config,
+            at_rest: report.heartbeat_at_rest,
+            gaps,
+            last: None,
+            announced: report.heartbeat,
+            counted_at: Mono::ZERO,
+        }
     }
 
     /// Whether these are the heartbeats of a leader with the intervals of this report.
     pub fn describes(&self, leader: NodeId, report: &Report) -> bool {
-        (self.leader, self.config.interval, self.at_rest)
-            == (leader, report.heartbeat, report.heartbeat_at_rest)
+        self.leader == leader
+            && self.config.interval == report.heartbeat
+            && self.at_rest == report.heartbeat_at_rest
     }
 
     pub fn arrived(&mut self, now: Mono, is_at_rest: bool) {
         let interval = self.config.interval;
-        if let Some((last, _)) = self.last.filter(|_| now.since(self.counted_at) >= interval / 2) {
+        if let Some(last) = self.last
+            && now.since(self.counted_at) >= interval / 2
+        {
             // A longer gap was an outage, which says nothing about the next heartbeat.
             self.gaps.add(self.gap(now.since(last)).min(interval + self.config.pause * 2), WINDOW_GAPS);
             self.counted_at = now;
         }
-        self.last = Some((now, if is_at_rest { self.at_rest } else { interval }));
+        self.last = Some(now);
+        self.announced = if is_at_rest { self.at_rest } else { interval };
     }
 
     /// A silence, as if the usual interval had been announced.
     fn gap(&self, silence: Duration) -> Duration {
-        let announced = self.last.map_or(self.config.interval, |(_, announced)| announced);
-        self.config.interval + silence.saturating_sub(announced)
+        self.config.interval + silence.saturating_sub(self.announced)
     }
 
     /// The level of suspicion after so long without any message of the leader.

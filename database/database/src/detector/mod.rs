@@ -78,8 +78,9 @@ pub(crate) struct Detector {
     /// Tells this process's pings from those of earlier ones.
     life: u64,
     own: Own,
-    /// Whether the driver has found a fault, and whether the store is damaged.
-    faults: (bool, bool),
+    /// Whether the driver has found a fault.
+    has_driver_fault: bool,
+    is_store_damaged: bool,
     peers: BTreeMap<NodeId, Peer>,
     /// The heartbeats of the present or the last leader.
     heartbeats: Option<Heartbeats>,
@@ -92,7 +93,8 @@ pub(crate) struct Detector {
     pub(crate) away: BTreeSet<NodeId>,
     timing: Timing,
     /// The longest recent transit to the leader, and when it was seen.
-    transit: (Duration, Mono),
+    longest_transit: Duration,
+    longest_transit_at: Mono,
     sheds_clients: bool,
     next_review: Mono,
     notices: VecDeque<Notice>,
@@ -106,7 +108,8 @@ impl Detector {
             unit: config.election_least,
             life: 0,
             own: Own::new(config),
-            faults: (false, false),
+            has_driver_fault: false,
+            is_store_damaged: false,
             peers: BTreeMap::new(),
             heartbeats: None,
             elections: LocalHealth::new(ELECTION_SCORE_MAX),
@@ -114,7 +117,8 @@ impl Detector {
             handover: Handover::default(),
             away: BTreeSet::new(),
             timing: Timing::new(config),
-            transit: (Duration::ZERO, Mono::ZERO),
+            longest_transit: Duration::ZERO,
+            longest_transit_at: Mono::ZERO,
             sheds_clients: false,
             next_review: Mono::ZERO,
             notices: VecDeque::new(),
@@ -139,13 +143,13 @@ impl Detector {
     }
 
     pub(crate) fn set_unfit(&mut self, is_unfit: bool) {
-        self.faults.0 = is_unfit;
-        self.own.is_unfit = self.faults != (false, false);
+        self.has_driver_fault = is_unfit;
+        self.own.is_unfit = self.has_driver_fault || self.is_store_damaged;
     }
 
     pub(crate) fn set_damaged(&mut self, is_damaged: bool) {
-        self.faults.1 = is_damaged;
-        self.set_unfit(self.faults.0);
+        self.is_store_damaged = is_damaged;
+        self.own.is_unfit = self.has_driver_fault || self.is_store_damaged;
     }
 
     pub(crate) fn take_notice(&mut self) -> Option<Notice> {
@@ -178,7 +182,9 @@ impl Detector {
     pub(crate) fn observe(&mut self, now: Mono, input: &Input<RaftNode>, raft: &Raft) {
         match input {
             Input::Fire(raft::Timer::Heartbeat | raft::Timer::Election) => {
-                raft.overdue(now).into_iter().for_each(|late| self.own.fired(now, late));
+                if let Some(late) = raft.overdue(now) {
+                    self.own.fired(now, late);
+                }
             }
             Input::Receive { from, message: PeerMessage::Log(message) } => match *message {
                 raft::Message::Heartbeat { quiesce, .. } => {
@@ -201,29 +207,35 @@ impl Detector {
     /// Follows a change of Raft's role. `former` is the leader that was known before it.
     pub(crate) fn follow_role(&mut self, now: Mono, raft: &Raft, (role, former): (Role, Option<NodeId>)) {
         if raft.leader().is_some() {
-            (self.elections, self.cause) = (LocalHealth::new(ELECTION_SCORE_MAX), None);
+            self.elections = LocalHealth::new(ELECTION_SCORE_MAX);
+            self.cause = None;
             self.next_review = now;
             return;
         }
-        match former {
-            Some(leader) if leader != self.me && self.cause.is_none() => {
-                let heartbeats = self.heartbeats.as_ref().filter(|it| it.leader == leader);
-                let silence = raft.leader_silence(now);
-                let phi = heartbeats.map(|it| it.phi(silence));
-                let is_down = self.peers.get(&leader).is_some_and(|peer| peer.is_down);
-                self.cause = Some(match is_down {
-                    true => Cause::Disconnected { leader },
-                    false => Cause::Silence { leader, silence, phi },
-                });
-                self.peers.values_mut().for_each(Peer::hurry);
-            }
-            _ => {}
+
+        if let Some(leader) = former
+            && leader != self.me
+            && self.cause.is_none()
+        {
+            self.cause = Some(self.cause_of_suspicion(leader, now, raft));
+            self.peers.values_mut().for_each(Peer::hurry);
         }
+
         if role == Role::Candidate {
+            // If another election follows, this one has had no result.
             let cause = self.cause.replace(Cause::NoResult).unwrap_or(Cause::NoLeader);
             self.elections.worsen(u32::from(cause == Cause::NoResult));
             self.notify(Notice::Election { term: raft.term(), cause });
         }
+    }
+
+    fn cause_of_suspicion(&self, leader: NodeId, now: Mono, raft: &Raft) -> Cause {
+        if self.peers.get(&leader).is_some_and(|peer| peer.is_down) {
+            return Cause::Disconnected { leader };
+        }
+        let silence = raft.leader_silence(now);
+        let heartbeats = self.heartbeats.as_ref().filter(|heartbeats| heartbeats.leader == leader);
+        Cause::Silence { leader, silence, phi: heartbeats.map(|heartbeats| heartbeats.phi(silence)) }
     }
 
     /// Whether it is time for [`Detector::review`].
@@ -240,8 +252,10 @@ impl Detector {
         self.follow_leader(raft);
         self.timing = self.estimate(cx.now, raft);
         self.send_probes(cx, raft, fx);
+
         let sheds_clients = self.own.is_stalled(cx.now) && self.are_others_sound(cx.now, raft);
-        if std::mem::replace(&mut self.sheds_clients, sheds_clients) != sheds_clients {
+        if sheds_clients != self.sheds_clients {
+            self.sheds_clients = sheds_clients;
             self.notify(if sheds_clients { Notice::ShedsClients } else { Notice::TakesClients });
         }
         self.review_leadership(cx.now, raft)
@@ -258,9 +272,12 @@ impl Detector {
     fn follow_leader(&mut self, raft: &Raft) {
         let Some(leader) = raft.leader() else {
             // The gaps stay, in case the suspicion was false.
-            return self.heartbeats.iter_mut().for_each(|heartbeats| heartbeats.is_current = false);
+            if let Some(heartbeats) = &mut self.heartbeats {
+                heartbeats.is_current = false;
+            }
+            return;
         };
-        let report = self.peers.get(&leader).and_then(|peer| peer.report).map(|(_, report)| report);
+        let report = self.peers.get(&leader).and_then(Peer::last_report);
         match (&mut self.heartbeats, report) {
             (Some(known), Some(report)) if known.describes(leader, &report) => known.is_current = true,
             _ => self.heartbeats = report.map(|report| Heartbeats::new(leader, &report, self.unit)),
@@ -275,22 +292,24 @@ impl Detector {
     /// The time that a forwarded change may need, if the link to the leader takes `transit` now.
     pub(crate) fn forwarding_time(&mut self, now: Mono, transit: Duration) -> Duration {
         // A link is free again when a change has arrived, but its entry needs as long to return.
-        let (longest, seen) = self.transit;
-        if transit >= longest || now.since(seen) > longest * 2 {
-            self.transit = (transit, now);
+        if transit >= self.longest_transit || now.since(self.longest_transit_at) > self.longest_transit * 2 {
+            self.longest_transit = transit;
+            self.longest_transit_at = now;
         }
         // Other entries may be ahead of it on the way back, and it may wait for a sync that has
         // just begun. A copy that is sent too early delays the answer itself.
-        (self.transit.0 * 2 + self.timing.round_trip + self.timing.sync) * 2
+        (self.longest_transit * 2 + self.timing.round_trip + self.timing.sync) * 2
     }
 
     fn estimate(&self, now: Mono, raft: &Raft) -> Timing {
         let mut timing = Timing::new(raft.config());
         let most = self.unit * ESTIMATE_ELECTIONS_MAX;
-        let (own_sync, voters) = (self.own.sync(now), voters_of(raft));
+        let own_sync = self.own.sync(now);
+
         // A peer that has reported nothing is taken to be like this node.
         let sync_of = |id| self.report_of(id, now).map_or(own_sync, |report| report.sync);
-        timing.sync = quickest_majority(voters, sync_of).unwrap_or_default().min(most);
+        timing.sync = quickest_majority(voters_of(raft), sync_of).unwrap_or_default().min(most);
+
         // The longest round trip to a living voter counts. That to the last leader is the freshest,
         // until the others have been pinged again.
         let is_fresh = raft.leader_silence(now) < self.unit * probes::FOLLOWER_ELECTIONS;
@@ -298,32 +317,34 @@ impl Detector {
         let counts = |id: NodeId, peer: &Peer| {
             last_leader == Some(id) || (raft.configuration().is_voter(id) && peer.answers(now, self.unit))
         };
-        let round_trips = self.peers.iter().filter(|(id, peer)| counts(**id, peer));
-        timing.round_trip =
-            round_trips.filter_map(|(_, it)| it.round_trip).max().unwrap_or_default().min(most);
+        let counted = self.peers.iter().filter(|(id, peer)| counts(**id, peer));
+        let round_trips = counted.filter_map(|(_, peer)| peer.round_trip);
+        timing.round_trip = round_trips.max().unwrap_or_default().min(most);
+
         if self.flaw != Some(DetectorFlaw::FixedElectionWait) {
             let needed = (timing.round_trip + timing.sync.max(own_sync).min(most)) * 2;
             timing.election = self.elections.scale(needed.max(self.unit));
         }
         let is_poor = self.own.is_unfit || own_sync > timing.sync * 2 + self.unit / 4;
         timing.reluctance = if is_poor { self.unit / 4 + timing.round_trip * 2 } else { Duration::ZERO };
+
         if let Some(heartbeats) = &self.heartbeats {
             let leader = self.peers.get(&heartbeats.leader);
             // A member that knows that it is slow expects less of others, and they of it.
             let mut health = self.own.health;
-            let theirs = leader.and_then(|peer| peer.report).map_or(0, |(_, report)| report.health);
+            let theirs = leader.and_then(Peer::last_report).map_or(0, |report| report.health);
             health.worsen(theirs.saturating_sub(health.score()));
             let round_trip = leader.and_then(|peer| peer.round_trip).unwrap_or_default().min(most);
             let (busy, at_rest) = heartbeats.patience(round_trip);
-            (timing.silence, timing.silence_at_rest) = (health.scale(busy), health.scale(at_rest));
+            timing.silence = health.scale(busy);
+            timing.silence_at_rest = health.scale(at_rest);
         }
         timing
     }
 
     /// A peer's report, unless it is too old to be of use.
     fn report_of(&self, id: NodeId, now: Mono) -> Option<Report> {
-        let (at, report) = self.peers.get(&id)?.report?;
-        (now.since(at) < self.unit * ESTIMATE_ELECTIONS_MAX).then_some(report)
+        self.peers.get(&id)?.report_within(now, self.unit * ESTIMATE_ELECTIONS_MAX)
     }
 }
 

@@ -87,7 +87,7 @@ pub enum Motive {
     Slower {
         /// The estimated time of a write with this leader.
         here: Duration,
-        /// The same with the successor.
+        /// That time with the successor as the leader.
         there: Duration,
     },
     /// It is announced as away.

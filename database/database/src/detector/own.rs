@@ -59,7 +59,8 @@ impl Own {
 
     /// Returns the time for which the node has stood still, which is not the disk's fault.
     pub fn begin_step(&mut self, now: Mono, overdue: Duration) -> Duration {
-        let stood_still = overdue.min(now.since(std::mem::replace(&mut self.last_step, now)));
+        let stood_still = overdue.min(now.since(self.last_step));
+        self.last_step = now;
         self.syncing_since = self.syncing_since.map(|since| since + stood_still);
         stood_still
     }
@@ -70,7 +71,8 @@ impl Own {
 
     pub fn synced(&mut self, now: Mono) {
         if let Some(since) = self.syncing_since.take() {
-            (self.last_sync, self.synced_at) = (now.since(since), now);
+            self.last_sync = now.since(since);
+            self.synced_at = now;
         }
     }
 

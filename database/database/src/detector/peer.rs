@@ -40,23 +40,54 @@ pub(super) struct Peer {
     /// When others were last asked to ping it.
     pub asked_around: Option<Mono>,
     /// A member that has reached it since, and when that became known.
-    pub helper: Option<(NodeId, Mono)>,
+    pub helper: Option<Relay>,
     /// The last detour that was requested, with its time.
-    pub detour: Option<(NodeId, Mono)>,
+    pub detour: Option<Relay>,
     pub round_trip: Option<Duration>,
-    pub report: Option<(Mono, Report)>,
+    report: Option<Report>,
+    /// When that report has arrived.
+    reported_at: Mono,
     clock: ClockFilter,
     clock_offset: Option<Offset>,
+    /// Whether the last answer has shown too large an offset. Only the first such one is reported.
     pub is_clock_off: bool,
+}
+
+/// A member through which a peer can be reached, as of some time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Relay {
+    pub via: NodeId,
+    pub at: Mono,
 }
 
 impl Peer {
     pub fn set_link(&mut self, up: bool) {
         self.is_down = !up;
         if up {
-            (self.unanswered, self.asked_around, self.helper) = (None, None, None);
+            self.end_doubt();
         }
         self.hurry();
+    }
+
+    fn end_doubt(&mut self) {
+        self.unanswered = None;
+        self.asked_around = None;
+        self.helper = None;
+    }
+
+    pub fn note_report(&mut self, now: Mono, report: Report) {
+        self.report = Some(report);
+        self.reported_at = now;
+    }
+
+    pub fn last_report(&self) -> Option<Report> {
+        self.report
+    }
+
+    /// Its last report, if that is younger than `age_max`.
+    pub fn report_within(&self, now: Mono, age_max: Duration) -> Option<Report> {
+        let report = self.report?;
+        (now.since(self.reported_at) < age_max).then_some(report)
     }
 
     pub fn set_readable(&mut self, is_readable: bool) {
@@ -73,22 +104,26 @@ impl Peer {
 
     /// Notes the answer to a ping. `is_queued` if large messages have delayed it.
     pub fn answered(&mut self, cx: &Context<'_>, round_trip: Duration, clock: Duration, is_queued: bool) {
-        (self.unanswered, self.asked_around, self.helper) = (None, None, None);
+        self.end_doubt();
         // A queue can only have added to it, so a shorter one always counts.
         if !is_queued || self.round_trip.is_some_and(|earlier| round_trip < earlier) {
             self.round_trip = Some(round_trip);
         }
+
         // The origin follows from the monotonic clock, so a step of the wall clock does no harm.
         let destination = Timestamp::since_epoch(cx.wall.since_epoch);
         let origin = Timestamp::since_epoch(cx.wall.since_epoch.saturating_sub(round_trip));
         let receive = Timestamp::since_epoch(clock);
         let exchange = Exchange { origin, receive, transmit: receive, destination };
-        let (offset, config) = (exchange.offset(), ntp::Config::default());
-        if self.clock_offset.is_some_and(|it| (offset - it).magnitude() > round_trip + config.step_threshold)
-        {
+        let offset = exchange.offset();
+        let config = ntp::Config::default();
+        let is_step = |known: Offset| (offset - known).magnitude() > round_trip + config.step_threshold;
+        if self.clock_offset.is_some_and(is_step) {
             self.clock.clear();
         }
-        let (at, delay) = (Timestamp::since_epoch(cx.now.since_start()), exchange.delay().seconds());
+
+        let at = Timestamp::since_epoch(cx.now.since_start());
+        let delay = exchange.delay().seconds();
         self.clock.add(Sample { offset, delay, dispersion: 0.0, root_delay: 0.0, root_dispersion: 0.0, at });
         self.clock_offset = self.clock.output(at, OSCILLATOR, &config).map(|filtered| filtered.offset);
     }
@@ -109,15 +144,12 @@ impl Peer {
     }
 
     pub fn link(&self, now: Mono, phi: Option<Phi>, unit: Duration) -> Link {
+        let detour = self.detour.map(|detour| detour.via);
         // The figures of a peer that does not answer would only mislead.
-        let answers = self.answers(now, unit);
-        let report = self.report.filter(|_| answers).map(|(_, report)| report);
-        Link {
-            round_trip: self.round_trip.filter(|_| answers),
-            phi,
-            sync: report.map(|report| report.sync),
-            clock_offset: self.clock_offset.filter(|_| answers),
-            detour: self.detour.map(|(via, _)| via),
+        if !self.answers(now, unit) {
+            return Link { round_trip: None, phi, sync: None, clock_offset: None, detour };
         }
+        let sync = self.report.map(|report| report.sync);
+        Link { round_trip: self.round_trip, phi, sync, clock_offset: self.clock_offset, detour }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use synod_machine::{Context, Mono, NodeId};
 use synod_raft::{Raft, Role};
 
+use super::peer::Relay;
 use super::report::Report;
 use super::{Detector, DetectorFlaw, Notice, Peer};
 use crate::codec::{record, variants};
@@ -73,7 +74,9 @@ pub enum Probe {
 /// Identifies a ping to its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stamp {
+    /// See [`Detector::life`].
     life: u64,
+    /// The sender's monotonic time.
     sent: Duration,
 }
 
@@ -89,13 +92,16 @@ record!(Stamp { life, sent });
 
 impl Detector {
     pub(super) fn send_probes(&mut self, cx: &Context<'_>, raft: &Raft, fx: &mut impl Outlet) {
-        let (now, unit, compares) = (cx.now, self.unit, self.handover.is_comparing());
+        let now = cx.now;
+        let unit = self.unit;
+        let compares = self.handover.is_comparing();
         let usual = match raft.role() {
             Role::Leader => unit,
             _ => unit * FOLLOWER_ELECTIONS.max(self.peers.len() as u32 / FOLLOWER_PINGS_MAX),
         };
         // A member that may be stalled has to know whether the others are too.
         let is_urgent = compares || self.own.is_unfit || self.own.sync(now) > self.own.stall() / 2;
+
         let ids: Vec<NodeId> = self.peers.keys().copied().collect();
         for id in ids {
             let peer = &self.peers[&id];
@@ -104,12 +110,13 @@ impl Detector {
                 // The program of a peer that was never connected is not known, but others know it.
                 let is_connected = fx.peers().is_connected(id);
                 let peer = self.peer(id);
-                peer.unanswered = peer.unanswered.or(Some(now)).filter(|_| !is_connected);
+                peer.unanswered = if is_connected { None } else { peer.unanswered.or(Some(now)) };
             } else if peer.pinged.is_none_or(|at| now.since(at) >= interval) {
                 let stamp = Stamp { life: self.life, sent: now.since_start() };
                 fx.send_probe(id, Probe::Ping { stamp, report: self.report(now, raft), compares });
                 let peer = self.peer(id);
-                (peer.pinged, peer.is_hurried) = (Some(now), false);
+                peer.pinged = Some(now);
+                peer.is_hurried = false;
                 peer.unanswered.get_or_insert(now);
             }
             if self.peers[&id].is_doubted(now, unit) && self.flaw != Some(DetectorFlaw::NoDetours) {
@@ -122,30 +129,30 @@ impl Detector {
         let unit = self.unit;
         let peer = self.peer(target);
         // A member that was paused answers all pings at once, in any order.
-        if let Some((via, _)) = peer.helper.take_if(|(_, known)| now.since(*known) >= unit / 10) {
-            if peer.detour.is_none_or(|(_, at)| now.since(at) >= unit * DETOUR_ELECTIONS) {
-                peer.detour = Some((via, now));
+        if let Some(Relay { via, .. }) = peer.helper.take_if(|helper| now.since(helper.at) >= unit / 10) {
+            if peer.detour.is_none_or(|last| now.since(last.at) >= unit * DETOUR_ELECTIONS) {
+                peer.detour = Some(Relay { via, at: now });
                 fx.note_detour();
                 self.notify(Notice::Detour { peer: target, via });
             }
             return;
         }
+
         if peer.asked_around.is_some_and(|at| now.since(at) < interval.min(unit * DETOUR_ELECTIONS)) {
             return;
         }
         peer.asked_around = Some(now);
         peer.hurry();
-        let can_help = |peer: &Peer| peer.is_readable && peer.answers(now, unit);
-        let mut helpers: Vec<NodeId> =
-            self.peers.iter().filter(|it| can_help(it.1)).map(|it| *it.0).collect();
+
+        let able = self.peers.iter().filter(|(_, peer)| peer.is_readable && peer.answers(now, unit));
+        let mut helpers: Vec<NodeId> = able.map(|(id, _)| *id).collect();
         if helpers.len() > HELPERS_MAX {
             let first = fx.choose_helper(helpers.len() as u32);
             helpers.rotate_left(first as usize);
         }
-        helpers
-            .into_iter()
-            .take(HELPERS_MAX)
-            .for_each(|helper| fx.send_probe(helper, Probe::PingRequest(target)));
+        for helper in helpers.into_iter().take(HELPERS_MAX) {
+            fx.send_probe(helper, Probe::PingRequest(target));
+        }
     }
 
     pub(crate) fn receive(
@@ -159,26 +166,33 @@ impl Detector {
         let is_readable = |id| self.peers.get(&id).is_some_and(|peer| peer.is_readable);
         match probe {
             Probe::Ping { stamp, report, compares } => {
-                let (clock, transit) = (cx.wall.since_epoch, cx.credit.transit(from));
+                let clock = cx.wall.since_epoch;
+                let transit = cx.credit.transit(from);
                 fx.send_probe(from, Probe::Ack { stamp, report: self.report(now, raft), clock, transit });
-                self.peers.entry(from).and_modify(|peer| peer.report = Some((now, report)));
+                if let Some(peer) = self.peers.get_mut(&from) {
+                    peer.note_report(now, report);
+                }
                 if compares {
                     self.peers.values_mut().for_each(Peer::hurry);
                 }
             }
             Probe::Ack { stamp, report, clock, transit } => {
-                let round_trip =
-                    now.since_start().checked_sub(stamp.sent).filter(|_| stamp.life == self.life);
-                let (Some(peer), Some(round_trip)) = (self.peers.get_mut(&from), round_trip) else { return };
+                if stamp.life != self.life {
+                    return;
+                }
+                let Some(round_trip) = now.since_start().checked_sub(stamp.sent) else { return };
+                let Some(peer) = self.peers.get_mut(&from) else { return };
+
                 // A queue of large messages goes away with them, or moves with the leader.
                 let is_queued = transit.max(cx.credit.transit(from)) > round_trip * 2 + self.unit / 10;
                 peer.answered(cx, round_trip, clock, is_queued);
-                peer.report = Some((now, report));
+                peer.note_report(now, report);
+
                 let offset = peer.offset_beyond(OFFSET_MAX);
-                if !std::mem::replace(&mut peer.is_clock_off, offset.is_some()) {
-                    offset
-                        .into_iter()
-                        .for_each(|offset| self.notify(Notice::ClockOffset { peer: from, offset }));
+                let was_clock_off = peer.is_clock_off;
+                peer.is_clock_off = offset.is_some();
+                if !was_clock_off && let Some(offset) = offset {
+                    self.notify(Notice::ClockOffset { peer: from, offset });
                 }
             }
             Probe::PingRequest(target) if is_readable(target) => {
@@ -193,7 +207,7 @@ impl Detector {
             }
             Probe::Reached(target) => {
                 if let Some(peer) = self.peers.get_mut(&target).filter(|peer| peer.asked_around.is_some()) {
-                    peer.helper.get_or_insert((from, now));
+                    peer.helper.get_or_insert(Relay { via: from, at: now });
                 }
             }
         }

@@ -7,6 +7,7 @@ use crate::codec::record;
 /// A member's measurements of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Report {
+    /// How long a sync of its log takes at present.
     pub(super) sync: Duration,
     /// The time that it would add to each write as the leader, beside the syncs. `None` if it does
     /// not reach a majority.
@@ -14,6 +15,7 @@ pub struct Report {
     pub(super) is_stalled: bool,
     /// Its score of local health.
     pub(super) health: u32,
+    /// The intervals of its heartbeats when it leads: under load, and at rest.
     pub(super) heartbeat: Duration,
     pub(super) heartbeat_at_rest: Duration,
 }
