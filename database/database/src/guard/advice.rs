@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::NodeId;
+use synod_raft::Index;
 
 use super::forcing::member_to_force;
 use super::{Condition, PeerData, Standing};
@@ -33,10 +34,13 @@ pub struct Advice {
 pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     let standings: BTreeMap<NodeId, &Standing> =
         heard.iter().filter_map(|(id, standing)| Some((*id, standing.as_ref()?))).collect();
+    // The voters are those that the member with the newest log knows.
     let (_, Standing { voters, .. }) = standings.iter().max_by_key(|(id, standing)| {
-        let condition = standing.condition;
-        (condition != Condition::Diverged, standing.last, condition == Condition::Sound, Reverse(**id))
+        let is_of_cluster = standing.condition != Condition::Diverged;
+        let is_sound = standing.condition == Condition::Sound;
+        (is_of_cluster, standing.last, is_sound, Reverse(**id))
     })?;
+
     let those = |counts: fn(Condition) -> bool| -> BTreeSet<NodeId> {
         standings.iter().filter(|(_, standing)| counts(standing.condition)).map(|(id, _)| *id).collect()
     };
@@ -48,7 +52,9 @@ pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     if lost.is_empty() || has_majority || has_leader {
         return None;
     }
-    let is_empty = |standing: &Option<Standing>| standing.as_ref().is_some_and(|it| it.last.index.0 == 0);
+
+    let is_empty =
+        |standing: &Option<Standing>| standing.as_ref().is_some_and(|it| it.last.index == Index(0));
     let are_all_empty = heard.values().all(is_empty);
     Some(Advice { lost, diverged, unheard, newest: advised_member(heard), are_all_empty })
 }

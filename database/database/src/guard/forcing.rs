@@ -91,6 +91,7 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if let Some((id, _)) = peers.iter().find(|(_, peer)| unnoticed_loss(me, own, peer).is_some()) {
         return Err(Objection::UnnoticedLoss(*id));
     }
+
     let peers = &as_known_to(own, peers);
     if let Some(newest) = newest_of(peers)
         && LogRank::of(&peers[&newest]) > Some(rank)

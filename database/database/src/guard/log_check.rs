@@ -157,13 +157,17 @@ impl FoundLog {
 
     /// The runs of records without a gap. The last one reaches the end, if that is known.
     fn runs(&self) -> Vec<Run<'_>> {
-        let (mut runs, mut rest) = (Vec::new(), &self.writes[..]);
+        let mut runs = Vec::new();
+        let mut rest = &self.writes[..];
         for numbers in self.numbers.chunk_by(|number, next| number + 1 == *next) {
             let writes = rest.split_off(..numbers.len()).expect("each write has a number");
             runs.push(Run::of(numbers[0] - 1, writes));
         }
-        let unread = self.records.filter(|records| self.numbers.last() != Some(records));
-        runs.extend(unread.map(|records| Run::of(records, &[])));
+        if let Some(records) = self.records
+            && self.numbers.last() != Some(&records)
+        {
+            runs.push(Run::of(records, &[]));
+        }
         runs
     }
 }
@@ -181,7 +185,9 @@ impl LogEvidence {
         let origin = SnapshotMeta { configuration: founders, ..SnapshotMeta::default() };
         let applied = match meta(META_POINT)? {
             Some(bytes) => {
-                decode_point(bytes).ok_or_else(|| unknown_version("log position and membership"))?.0
+                let (point, _) =
+                    decode_point(bytes).ok_or_else(|| unknown_version("log position and membership"))?;
+                point
             }
             None => origin.clone(),
         };
@@ -203,37 +209,49 @@ impl LogEvidence {
         if let Some(base) = base.filter(|base| *base > self.applied.index) {
             return LogVerdict::StoreBehind(base);
         }
+
         let noted = self.note.map_or(0, |note| note.records);
-        let after = noted.max(found.records.or(found.numbers.last().copied()).unwrap_or(0));
+        let last_found = found.records.or(found.numbers.last().copied()).unwrap_or(0);
+        let after = noted.max(last_found);
         let has_end = found.records == Some(after);
-        if let ([run], true, false) = (&runs[..], has_end, found.is_damaged)
+        if has_end
+            && !found.is_damaged
+            && let [run] = &runs[..]
             && run.is_whole_log(self.applied.index)
             && !self.note.is_some_and(|note| run.lacks(note.durable))
         {
             return LogVerdict::Sound;
         }
+
         // After an orderly stop the note is of the very end.
         let is_noted_to_end = self.note.is_some() && self.stopped_at == Some(noted) && noted == after;
         if !has_end && is_noted_to_end && found.numbers.last() != Some(&after) {
             runs.push(Run::of(after, &[]));
         }
-        let last = runs.last().filter(|run| (has_end || is_noted_to_end) && self.replaces_all_before(run));
-        if let Some(log) = last.and_then(|run| self.log_of(run)) {
+        if (has_end || is_noted_to_end)
+            && let Some(last) = runs.last()
+            && self.replaces_all_before(last)
+            && let Some(log) = self.log_of(last)
+        {
             return LogVerdict::Whole(self.new_log(after, &runs, log));
         }
-        let logs = runs.iter().filter_map(|run| self.log_of(run));
-        let newest =
-            logs.max_by_key(|(base, entries)| entries.last().map_or(base.last_included(), |last| last.id()));
-        let empty = (if self.is_divided { &self.origin } else { &self.applied }, &[][..]);
-        LogVerdict::Lost(self.new_log(after, &runs, newest.unwrap_or(empty)))
+
+        let newest = runs.iter().filter_map(|run| self.log_of(run)).max_by_key(UsableLog::last);
+        let base = if self.is_divided { &self.origin } else { &self.applied };
+        let log = newest.unwrap_or(UsableLog { base, entries: &[] });
+        LogVerdict::Lost(self.new_log(after, &runs, log))
     }
 
     /// What a log that is [`LogVerdict::Lost`] still has, if its vote and its last entry are known.
     pub fn remnant(&self, found: &FoundLog) -> Option<Remnant> {
-        let (runs, note) = (found.runs(), self.note?);
+        let runs = found.runs();
+        let note = self.note?;
+        let end = runs.last()?;
         // Only the note knows what was in the missing records.
-        let end =
-            runs.last().filter(|run| found.records >= Some(note.records) && note.records >= run.after)?;
+        let is_note_in_end = found.records >= Some(note.records) && note.records >= end.after;
+        if !is_note_in_end {
+            return None;
+        }
         let last = if end.sets_end { end.entries.last()?.id() } else { note.last };
         let entries = runs.iter().map(|run| run.entries.iter().copied().cloned().collect());
         Some(Remnant::new(last, entries.collect()))
@@ -248,19 +266,22 @@ impl LogEvidence {
     }
 
     /// The base and the entries that a run leaves, if they lack nothing that the store needs.
-    fn log_of<'a>(&'a self, run: &'a Run<'a>) -> Option<(&'a SnapshotMeta, &'a [&'a Entry])> {
+    fn log_of<'a>(&'a self, run: &'a Run<'a>) -> Option<UsableLog<'a>> {
         // A base alone says nothing about the entries after it.
-        if let Some(base) = run.fitting_base().filter(|base| run.sets_end || base.index >= self.applied.index)
+        if let Some(base) = run.fitting_base()
+            && (run.sets_end || base.index >= self.applied.index)
         {
-            return Some((base, &run.entries));
+            return Some(UsableLog { base, entries: &run.entries });
         }
         // With shards a log must reach back as far as the others do, for replicas that are behind.
         if self.is_divided {
             return None;
         }
-        let (applied, committed) = (self.applied.last_included(), self.committed);
-        let (before, entries) =
-            run.entries.split_at(run.entries.partition_point(|it| it.index <= applied.index));
+
+        let applied = self.applied.last_included();
+        let committed = self.committed;
+        let applied_count = run.entries.partition_point(|entry| entry.index <= applied.index);
+        let (before, entries) = run.entries.split_at(applied_count);
         // Entries that are not committed may continue another history than the store's.
         let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
         let follows = |first: &&Entry| {
@@ -269,25 +290,43 @@ impl LogEvidence {
                     || before.last().is_some_and(|last| last.id() == applied)
                     || entries.iter().any(is_committed))
         };
-        entries.first().is_none_or(follows).then_some((&self.applied, entries))
+        entries.first().is_none_or(follows).then_some(UsableLog { base: &self.applied, entries })
     }
 
-    fn new_log(&self, after: u64, runs: &[Run<'_>], (base, entries): (&SnapshotMeta, &[&Entry])) -> NewLog {
+    fn new_log(&self, after: u64, runs: &[Run<'_>], log: UsableLog<'_>) -> NewLog {
         let note = self.note.unwrap_or_default();
         let (term, vote) = runs.iter().filter_map(|run| run.vote).fold((note.term, note.vote), Ord::max);
         let number = runs.iter().filter_map(|run| run.boot).fold(note.boot, Ord::max);
-        let appends = entries.iter().map(|entry| raft::Write::Append(vec![(*entry).clone()]));
-        let writes =
-            [raft::Write::Vote { term, vote }, raft::Write::Reset(base.clone())].into_iter().chain(appends);
-        let (mut last, mut voters) = (self.applied.index, &self.applied.configuration.voters);
-        for entry in entries.iter().filter(|entry| entry.index > self.applied.index) {
+        let mut writes = vec![
+            Write::Boot { number },
+            Write::Raft(raft::Write::Vote { term, vote }),
+            Write::Raft(raft::Write::Reset(log.base.clone())),
+        ];
+        for &entry in log.entries {
+            writes.push(Write::Raft(raft::Write::Append(vec![entry.clone()])));
+        }
+
+        let mut last = self.applied.index;
+        let mut voters = &self.applied.configuration.voters;
+        for entry in log.entries.iter().filter(|entry| entry.index > self.applied.index) {
             last = entry.index;
             if let Payload::Configuration(configuration) = &entry.payload {
                 voters = &configuration.voters;
             }
         }
-        let writes = [Write::Boot { number }].into_iter().chain(writes.map(Write::Raft)).collect();
         NewLog { after, writes, last, voters: voters.clone() }
+    }
+}
+
+/// A base and the entries after it, with which a member can start.
+struct UsableLog<'a> {
+    base: &'a SnapshotMeta,
+    entries: &'a [&'a Entry],
+}
+
+impl UsableLog<'_> {
+    fn last(&self) -> EntryId {
+        self.entries.last().map_or(self.base.last_included(), |last| last.id())
     }
 }
 
@@ -323,13 +362,15 @@ impl<'a> Run<'a> {
                 }
                 Write::Raft(raft::Write::Reset(point)) => {
                     run.entries.clear();
-                    (run.base, run.sets_end) = (Some(point), true);
+                    run.base = Some(point);
+                    run.sets_end = true;
                 }
             }
         }
         run
     }
 
+    /// Its base, unless entries are missing between that and its first one.
     fn fitting_base(&self) -> Option<&'a SnapshotMeta> {
         self.base.filter(|base| self.entries.first().is_none_or(|first| first.index == base.index.next()))
     }

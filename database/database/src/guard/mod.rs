@@ -75,7 +75,7 @@ pub struct Situation {
     pub last: EntryId,
     /// The last entry that it knows to be committed.
     pub committed: Index,
-    /// The same at its start.
+    /// The last entry that it knew to be committed when it started.
     pub committed_at_start: Index,
     /// Whether it knows a leader.
     pub has_leader: bool,
@@ -128,7 +128,7 @@ pub enum Verdict {
     Wait,
     /// This member has lost data. Save its new condition, and start it again.
     Recover(Mismatch),
-    /// The same, but its directory must be set aside. It recovers in a new one.
+    /// This member has lost data, and its directory must be set aside. It recovers in a new one.
     SetAside(Mismatch),
 }
 
@@ -168,7 +168,8 @@ impl Guard {
     /// Begins a life; see [`Lives::begin`].
     pub fn begin(&mut self, tag: u64, records: u64) {
         self.lives.begin(tag, records);
-        (self.accusers, self.must_restart) = Default::default();
+        self.accusers.clear();
+        self.must_restart = false;
     }
 
     /// Makes this member sound as of an entry: the barrier of its recovery, or the last entry of a
@@ -181,7 +182,8 @@ impl Guard {
     /// Makes this member sound in its former incarnation, because its log is whole again. It must
     /// start again: a peer may know of another loss, which a recovering member is not told.
     pub fn note_log_restored(&mut self) {
-        (self.condition, self.must_restart) = (Condition::Sound, true);
+        self.condition = Condition::Sound;
+        self.must_restart = true;
     }
 
     /// This member's standing.
@@ -216,20 +218,29 @@ impl Guard {
     ) -> Verdict {
         let standing = theirs.standing.clone().unwrap_or_default();
         let ours = self.lives.credentials(peer, published, situation.records);
-        let own_loss = ours.check_own(&theirs.credentials).err();
-        let own_loss = own_loss.filter(|_| self.incarnations.own <= theirs.seen);
+        // A recovery makes up for the sightings of all earlier incarnations.
+        let has_recovered = self.incarnations.own > theirs.seen;
+        let own_loss = if has_recovered { None } else { ours.check_own(&theirs.credentials).err() };
+
         let peer_mismatch = theirs.credentials.check(&ours).err();
+        let is_peer_sound = standing.condition == Condition::Sound;
+        let is_peer_excused = !is_peer_sound || standing.incarnation > self.seen_incarnation(peer);
+        let peer_loss = if is_peer_excused { None } else { peer_mismatch };
         // A leftover's condition and incarnation are of its own cluster, and excuse nothing here.
-        let are_strangers = [own_loss, peer_mismatch] == [Some(Mismatch::OtherDirectory); 2];
-        let peer_loss = peer_mismatch.filter(|_| {
-            standing.condition == Condition::Sound && standing.incarnation <= self.seen_incarnation(peer)
-        });
-        let knows_leader = standing.condition == Condition::Sound && standing.has_leader;
-        match (self.condition, own_loss, peer_loss) {
+        let are_strangers =
+            own_loss == Some(Mismatch::OtherDirectory) && peer_mismatch == Some(Mismatch::OtherDirectory);
+
+        if self.must_restart {
             // Its node still acts as a sound one.
-            _ if self.must_restart => Verdict::Wait,
-            // Its sightings may be of members that have diverged with it.
-            _ if standing.condition == Condition::Diverged => Verdict::Wait,
+            return Verdict::Wait;
+        }
+        if standing.condition == Condition::Diverged {
+            // The peer's sightings may be of members that have diverged with it.
+            return Verdict::Wait;
+        }
+
+        let knows_leader = is_peer_sound && standing.has_leader;
+        match (self.condition, own_loss, peer_loss) {
             (Condition::Diverged, Some(loss), _) if knows_leader => {
                 self.must_restart = true;
                 Verdict::SetAside(loss)
@@ -245,7 +256,7 @@ impl Guard {
             (_, _, Some(loss)) => Verdict::PeerHasLost(loss),
             _ => {
                 self.accusers.remove(&peer);
-                if standing.condition == Condition::Sound {
+                if is_peer_sound {
                     self.note_sighting(peer, theirs.credentials.present(), standing.incarnation);
                 }
                 Verdict::Admit
@@ -269,6 +280,7 @@ impl Guard {
                 return Verdict::Foreign;
             }
         }
+
         // A single voter commits at once in each life, and all that another directory has is new.
         let has_diverged =
             voters.iter().eq([&me]) || committed > committed_at_start || (is_other && *committed > Index(0));

@@ -58,13 +58,14 @@ pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded
     let is_sound = |peer: &&PeerData| peer.has_leader && !peer.is_recovering;
     // One peer is not enough: its leader may be this member, a moment ago.
     let has_majority = |peer: &PeerData| {
-        peer.voters.iter().filter_map(|voter| peers.get(voter)).filter(is_sound).count()
-            > peer.voters.len() / 2
+        let sound_voters = peer.voters.iter().filter_map(|voter| peers.get(voter)).filter(is_sound);
+        sound_voters.count() > peer.voters.len() / 2
     };
     let sound = || peers.values().filter(is_sound);
     if !sound().any(has_majority) {
         return Err(StillNeeded::NoMajority);
     }
+
     let is_divided = sound().any(|peer| peer.survivor.is_some());
     // A damaged peer does not count. To wait for its repair would be wrong, since that may need
     // an answer from this member.

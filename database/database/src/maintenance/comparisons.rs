@@ -7,7 +7,7 @@ use synod_raft::{Configuration, Index};
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Revision, View};
 
-use super::{Action, Facts, Maintenance, MaintenanceFlaw, Purpose, Usage};
+use super::{Action, Facts, Maintenance, MaintenanceFlaw, Purpose, Usage, propose};
 use crate::auth::Caller;
 use crate::change::Change;
 use crate::node::Command;
@@ -45,16 +45,28 @@ pub(super) struct Comparisons {
     wanted_since: Option<Mono>,
     /// Whether the store had keys at the start; `None` once the member has caught up.
     had_keys: Option<bool>,
-    /// The newest comparison, the configuration, and whether shards moved, as of the last step.
-    seen: (Option<Index>, Configuration, bool),
+    /// The facts as of the last step.
+    seen: Seen,
     /// The last comparison for which a job was begun.
     hashed: Option<Index>,
+    /// When the job that is under way has begun.
     hashing_since: Option<Mono>,
+    /// How long the last job has taken.
     hashing_time: Duration,
     /// The hashes that are not in the log yet.
     unreported: Option<Hashes>,
     /// The comparison whose hashes were sent last.
     sent: Option<Index>,
+}
+
+/// The facts whose changes decide about a comparison out of turn.
+#[derive(Debug)]
+struct Seen {
+    /// The entry of the newest comparison.
+    comparison: Option<Index>,
+    configuration: Configuration,
+    /// Whether some shard is on its way to other members.
+    is_moving: bool,
 }
 
 impl HashJob {
@@ -67,17 +79,15 @@ impl HashJob {
         }
         let Some(held) = held_keys_of(view).ok()? else {
             let hash = view.hash_kv(revision).ok()?.hash;
-            return Some(Hashes {
-                at,
-                command: Command::Propose(Change::Cluster(None, MemberChange::Compared { at, hash })),
-            });
+            return Some(Hashes { at, command: propose(MemberChange::Compared { at, hash }) });
         };
+
         let comparison = ShardComparison::of(view, at).ok()??;
         let has_history = |span: &Span| view.oldest_revision(span).is_ok_and(|oldest| oldest <= compacted);
         let own = comparison.spans().filter(|(_, span)| held.covers(span) && has_history(span));
         let (ranks, spans): (Vec<u32>, Vec<Span>) = own.map(|(rank, span)| (rank, span.clone())).unzip();
-        let sums =
-            ranks.into_iter().zip(view.span_sums(&spans, compacted, revision).unwrap_or_default()).collect();
+        let sums = view.span_sums(&spans, compacted, revision).unwrap_or_default();
+        let sums = ranks.into_iter().zip(sums).collect();
         Some(Hashes { at, command: Command::Propose(Change::Compared { caller: Caller::Member, at, sums }) })
     }
 }
@@ -88,7 +98,7 @@ impl Comparisons {
             compared_at: now,
             wanted_since: None,
             had_keys: Some(usage.revision > 1),
-            seen: (newest(facts), facts.configuration.clone(), is_moving(facts)),
+            seen: Seen::of(facts),
             hashed: None,
             hashing_since: None,
             hashing_time: Duration::ZERO,
@@ -99,7 +109,9 @@ impl Comparisons {
 
     /// The hashes that were sent last are in the log.
     pub fn reported(&mut self) {
-        self.unreported.take_if(|hashes| Some(hashes.at) == self.sent);
+        if self.unreported.as_ref().is_some_and(|hashes| Some(hashes.at) == self.sent) {
+            self.unreported = None;
+        }
     }
 }
 
@@ -108,7 +120,8 @@ impl Maintenance {
     pub fn hashed(&mut self, now: Mono, hashes: Option<Hashes>) {
         let comparisons = &mut self.comparisons;
         let since = comparisons.hashing_since.take().expect("a job was begun");
-        (comparisons.hashing_time, comparisons.unreported) = (now.since(since), hashes);
+        comparisons.hashing_time = now.since(since);
+        comparisons.unreported = hashes;
     }
 
     pub(super) fn review_comparisons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
@@ -116,6 +129,7 @@ impl Maintenance {
         if let Some(comparison) = &facts.cluster.comparison {
             self.take_part(facts, comparison);
         }
+
         let Maintenance { config, requests, comparisons, .. } = self;
         let default =
             if facts.cluster.level < Level::ALARMS { FIRST_COMPARISON_AFTER } else { COMPARE_EVERY };
@@ -123,19 +137,23 @@ impl Maintenance {
         if every.is_zero() || facts.is_alone() {
             return;
         }
-        let (now, every) = (requests.now, every.max(comparisons.hashing_time * config.comparing_share));
+
+        let now = requests.now;
+        let every = every.max(comparisons.hashing_time * config.comparing_share);
         let is_regular = now.since(comparisons.compared_at) >= every;
         if is_regular {
             comparisons.compared_at = now;
         }
         // The request is repeated until a comparison begins: a member may not have sent its level.
-        let is_wanted = comparisons.wanted_since.is_some_and(|it| now.since(it) >= config.compare_soon_after);
+        let is_wanted =
+            comparisons.wanted_since.is_some_and(|since| now.since(since) >= config.compare_soon_after);
         if is_wanted {
             comparisons.wanted_since = Some(now);
         }
         if is_wanted || (is_regular && leads) {
-            requests.send(Purpose::Compare, Command::Propose(Change::Cluster(None, MemberChange::Compare)));
+            requests.send(Purpose::Compare, propose(MemberChange::Compare));
         }
+
         // A longer interval may be beyond the clock.
         requests.wake_at(now + (every - now.since(comparisons.compared_at)).min(FIRST_COMPARISON_AFTER));
         if let Some(since) = comparisons.wanted_since {
@@ -146,24 +164,26 @@ impl Maintenance {
     /// Notes whether something has happened that needs a comparison out of turn.
     fn note_reasons(&mut self, facts: &Facts, usage: Usage, leads: bool) {
         let comparisons = &mut self.comparisons;
-        let present = (newest(facts), facts.configuration.clone(), is_moving(facts));
-        let (comparison, configuration, was_moving) = std::mem::replace(&mut comparisons.seen, present);
-        if comparison != newest(facts) {
+        let before = std::mem::replace(&mut comparisons.seen, Seen::of(facts));
+        if before.comparison != comparisons.seen.comparison {
             comparisons.wanted_since = None;
         }
+
         let may_be_first = facts.cluster.level >= Level::ALARMS || !self.config.is_upgraded;
         // A founder may have applied the first writes of clients by now, which need no comparison.
         let has_joined_keys = facts.list.is_some() && usage.revision > 1;
-        let had_keys = comparisons.had_keys.take_if(|_| self.has_caught_up);
+        let had_keys = if self.has_caught_up { comparisons.had_keys.take() } else { None };
         let has_started = may_be_first && had_keys.is_some_and(|had_keys| had_keys || has_joined_keys);
-        let has_new_members = configuration != facts.configuration
+
+        let has_new_members = before.configuration != facts.configuration
             && facts.list.as_ref().is_none_or(|list| list.configuration() == facts.configuration);
-        let has_moved = was_moving && !is_moving(facts);
+        let has_moved = before.is_moving && !comparisons.seen.is_moving;
         if has_started || (leads && (has_new_members || has_moved)) {
             comparisons.wanted_since = Some(self.requests.now);
         }
     }
 
+    /// Hashes this member's keys for a comparison, and reports the result.
     fn take_part(&mut self, facts: &Facts, comparison: &Comparison) {
         let Maintenance { requests, comparisons, .. } = self;
         let &Comparison { at, revision, compacted, .. } = comparison;
@@ -171,7 +191,8 @@ impl Maintenance {
             return;
         }
         if comparisons.hashed != Some(at) && comparisons.hashing_since.is_none() {
-            (comparisons.hashed, comparisons.hashing_since) = (Some(at), Some(requests.now));
+            comparisons.hashed = Some(at);
+            comparisons.hashing_since = Some(requests.now);
             let ignores_compaction = facts.has(MaintenanceFlaw::HashIgnoresCompaction);
             requests.actions.push(Action::Hash(HashJob { at, revision, compacted, ignores_compaction }));
         }
@@ -183,10 +204,12 @@ impl Maintenance {
     }
 }
 
-fn newest(facts: &Facts) -> Option<Index> {
-    facts.cluster.comparison.as_ref().map(|comparison| comparison.at)
-}
-
-fn is_moving(facts: &Facts) -> bool {
-    facts.map.shards.iter().any(|shard| shard.replicas != shard.target)
+impl Seen {
+    fn of(facts: &Facts) -> Seen {
+        Seen {
+            comparison: facts.cluster.comparison.as_ref().map(|comparison| comparison.at),
+            configuration: facts.configuration.clone(),
+            is_moving: facts.map.shards.iter().any(|shard| shard.replicas != shard.target),
+        }
+    }
 }

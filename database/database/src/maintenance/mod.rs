@@ -52,7 +52,7 @@ pub use crate::quota::{DiskSpace, Usage};
 
 /// The pause before a command that has failed is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The same for a conversion of the store, which fails for lack of space.
+/// The pause after a conversion of the store has failed, which it does for lack of space.
 const CONVERT_AGAIN_AFTER: Duration = Duration::from_secs(600);
 
 /// The settings of a member's maintenance. Begin with the default.
@@ -145,6 +145,7 @@ pub struct Maintenance {
     has_ever_caught_up: bool,
     /// Whether a step has seen every alarm that the member asked for before its start.
     has_seen_old_alarms: bool,
+    /// Whether the last step has seen this member's alarm `NoSpace`.
     had_no_space: bool,
     /// The store when it was found to be full. `None` if that was before the start, after which the
     /// quota may be a larger one.
@@ -194,7 +195,9 @@ impl Maintenance {
 
     /// Decides what to do now. `leader` is the one that the node knows.
     pub fn step(&mut self, now: Mono, facts: &Facts, usage: Usage, leader: Option<NodeId>) -> Vec<Action> {
-        (self.requests.now, self.requests.deadline) = (now, None);
+        self.requests.now = now;
+        self.requests.deadline = None;
+
         let leads = leader == Some(facts.me);
         // A member that was cut off may pass through a peak that has been compacted since.
         self.has_caught_up &= leader.is_some();
@@ -202,6 +205,7 @@ impl Maintenance {
             let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
             self.requests.send(Purpose::CatchUp, read);
         }
+
         self.review_space(facts, usage);
         self.review_corruption(facts, leads);
         self.review_comparisons(facts, usage, leads);
@@ -236,7 +240,8 @@ impl Maintenance {
     /// A request has received [`Verdict::Full`] at this usage.
     pub fn refused(&mut self, usage: Usage) {
         if self.has_ever_caught_up && !self.had_no_space {
-            (self.full, self.owes_alarm) = (Some(usage), !self.requests.is_under_way(Purpose::Raise));
+            self.full = Some(usage);
+            self.owes_alarm = !self.is_raising();
         }
     }
 
@@ -262,7 +267,8 @@ impl Maintenance {
     }
 
     fn review_format(&mut self) {
-        let (Some(at), Some(wait)) = (&mut self.convert_at, self.config.convert_after) else { return };
+        let Some(at) = &mut self.convert_at else { return };
+        let Some(wait) = self.config.convert_after else { return };
         let now = self.requests.now;
         if self.has_older_peer {
             *at = (*at).max(now + wait);
@@ -283,63 +289,77 @@ impl Maintenance {
             self.measured = usage;
         }
         let usage = self.measured;
-        match (std::mem::replace(&mut self.had_no_space, has_no_space), has_no_space) {
-            // Room may have been made while this member's own alarm was on its way. So the present
-            // usage counts only for an alarm that an operator has raised.
-            (false, true) if self.has_seen_old_alarms => self.full = self.full.or(Some(usage)),
-            (true, false) if !self.is_raising() => self.full = None,
-            _ => {}
-        }
-        self.has_seen_old_alarms = self.has_ever_caught_up && !facts.admits_old_changes;
-        if let Some(full) = self.full.as_mut().filter(|full| full.is_counting) {
-            // A sweep may make room before the count ends.
-            (full.bytes, full.is_counting) = (full.bytes.max(usage.bytes), usage.is_counting);
-        }
+        self.follow_alarm(facts, has_no_space, usage);
+
         let owes_alarm = std::mem::take(&mut self.owes_alarm);
         if has_no_space {
             if self.has_caught_up && !self.is_raising() && facts.quota.has_room_again(usage, self.full) {
-                self.requests.send(
-                    Purpose::Lower,
-                    Command::Propose(Change::Cluster(None, MemberChange::Lower(alarm))),
-                );
+                self.requests.send(Purpose::Lower, propose(MemberChange::Lower(alarm)));
             }
         } else if facts.is_former() {
             // Nobody would lower the alarm of a removed member.
         } else if owes_alarm {
-            self.requests.send_now(
-                Purpose::Raise,
-                Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))),
-            );
+            self.requests.send_now(Purpose::Raise, propose(MemberChange::Raise(alarm)));
         } else if self.has_caught_up && facts.quota.is_full(usage) {
             self.full = Some(usage);
-            self.requests
-                .send(Purpose::Raise, Command::Propose(Change::Cluster(None, MemberChange::Raise(alarm))));
+            self.requests.send(Purpose::Raise, propose(MemberChange::Raise(alarm)));
         }
+
         // The store and its disk fill up without any change of the facts.
         if has_no_space || facts.quota.limit_bytes > 0 || usage.disk.size_bytes > 0 {
             self.requests.wake_at(self.requests.now + self.config.check_every);
         }
     }
 
+    /// Keeps [`Maintenance::full`] true to the alarm as it comes and goes.
+    fn follow_alarm(&mut self, facts: &Facts, has_no_space: bool, usage: Usage) {
+        let was_raised = has_no_space && !self.had_no_space;
+        let was_lowered = !has_no_space && self.had_no_space;
+        self.had_no_space = has_no_space;
+        if was_raised && self.has_seen_old_alarms {
+            // Room may have been made while this member's own alarm was on its way. So the present
+            // usage counts only for an alarm that an operator has raised.
+            self.full = self.full.or(Some(usage));
+        } else if was_lowered && !self.is_raising() {
+            self.full = None;
+        }
+        self.has_seen_old_alarms = self.has_ever_caught_up && !facts.admits_old_changes;
+
+        if let Some(full) = &mut self.full
+            && full.is_counting
+        {
+            // A sweep may make room before the count ends.
+            full.bytes = full.bytes.max(usage.bytes);
+            full.is_counting = usage.is_counting;
+        }
+    }
+
     fn review_corruption(&mut self, facts: &Facts, leads: bool) {
         let is_corrupt = facts.refuses_reads();
-        if !std::mem::replace(&mut self.was_corrupt, is_corrupt) && facts.refuses_watches() {
+        if !self.was_corrupt && facts.refuses_watches() {
             self.requests.actions.push(Action::EndWatches);
         }
+        self.was_corrupt = is_corrupt;
+
         let is_unfit = is_corrupt || (self.had_no_space && facts.has(MaintenanceFlaw::FullLeaderHandsOver));
         if !is_unfit || !leads {
             return;
         }
         let is_heir = |id: &NodeId| *id != facts.me && !facts.has_alarm(*id, AlarmKind::Corrupt);
         let heirs: Vec<NodeId> = facts.voters().into_iter().filter(is_heir).collect();
-        if let Some(heir) = heirs.get(self.handovers % heirs.len().max(1)) {
-            self.handovers += usize::from(self.requests.send(Purpose::HandOver, Command::Transfer(*heir)));
+        if heirs.is_empty() {
+            return;
+        }
+        let heir = heirs[self.handovers % heirs.len()];
+        if self.requests.send(Purpose::HandOver, Command::Transfer(heir)) {
+            self.handovers += 1;
         }
     }
 
     /// The command is refused until each member has said that it knows observers.
     fn review_votes(&mut self, facts: &Facts) {
-        let (founders, voters) = (&self.config.founders, facts.voters());
+        let founders = &self.config.founders;
+        let voters = facts.voters();
         if founders.is_empty() || voters.len() <= VOTERS_MAX {
             return;
         }
@@ -353,24 +373,31 @@ impl Maintenance {
     }
 }
 
+/// The command with which a member proposes a change of its own.
+fn propose(change: MemberChange) -> Command {
+    Command::Propose(Change::Cluster(None, change))
+}
+
 impl Requests {
     /// Sends a command, unless one of its purpose is under way or has just ended. Returns whether
     /// it did.
     fn send(&mut self, purpose: Purpose, command: Command) -> bool {
-        match self.next_at.get(&purpose).copied() {
-            Some(None) => return false,
-            Some(Some(at)) if at > self.now => {
-                self.wake_at(at);
-                return false;
-            }
-            _ => self.send_now(purpose, command),
+        if self.is_under_way(purpose) {
+            return false;
         }
+        if let Some(&Some(at)) = self.next_at.get(&purpose)
+            && at > self.now
+        {
+            self.wake_at(at);
+            return false;
+        }
+        self.send_now(purpose, command);
         true
     }
 
     fn send_now(&mut self, purpose: Purpose, command: Command) {
-        let was_under_way = self.next_at.insert(purpose, None) == Some(None);
-        assert!(!was_under_way, "expected no command under way for {purpose:?}, found one");
+        assert!(!self.is_under_way(purpose), "expected no command under way for {purpose:?}, found one");
+        self.next_at.insert(purpose, None);
         self.actions.push(Action::Request(purpose, command));
     }
 

@@ -8,8 +8,9 @@ use crate::{Alarm, AlarmKind};
 
 /// The bytes that the quota charges for a put beside its key and value, as in etcd.
 const PUT_COST_BYTES: u64 = 256;
-/// The same for a lease.
+/// The bytes that it charges for a lease.
 const LEASE_COST_BYTES: u64 = 64;
+
 /// Whether a client's change goes to the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -45,11 +46,14 @@ impl Facts {
         if cost_bytes(operation) == 0 || self.quota.exempts(operation, usage.bytes) {
             return Verdict::Accept;
         }
+
         let is_heeded = |member| member == self.me || !self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember);
         // An alarm that names no member counts for all keys.
         let fills =
             |member| self.may_grow(member, operation) || self.configuration.members().all(|id| id != member);
-        let forbids = |it: &Alarm| it.kind == AlarmKind::NoSpace && is_heeded(it.member) && fills(it.member);
+        let forbids = |alarm: &Alarm| {
+            alarm.kind == AlarmKind::NoSpace && is_heeded(alarm.member) && fills(alarm.member)
+        };
         let has_room = fits(operation, usage.bytes, self.quota.limit_bytes) && !usage.disk.is_full();
         if self.cluster.alarms.iter().any(forbids) {
             Verdict::NoSpace
