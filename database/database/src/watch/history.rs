@@ -18,8 +18,8 @@ pub trait History {
         prev_kv: bool,
     ) -> Result<(Vec<Event>, Revision), StoreError>;
 
-    /// The same for at least one span. The spans ascend and do not overlap. The page may also have
-    /// events of the keys between them.
+    /// As [`History::events`], for at least one span. The spans ascend and do not overlap. The page
+    /// may also have events of the keys between them.
     ///
     /// # Errors
     /// [`StoreError::Compacted`] if `from` is compacted, and others if the store cannot be read.

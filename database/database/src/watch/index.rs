@@ -57,7 +57,8 @@ impl<W: Copy + Ord> WatchIndex<W> {
             self.range_index.containing(&range.key, &mut |watched| found.extend(&self.ranges[watched]));
         } else {
             let meets = |(key, end): &Range| KeyRange { key: key.clone(), end: end.clone() }.meets(range);
-            found.extend(self.ranges.iter().filter(|(it, _)| meets(it)).flat_map(|(_, members)| members));
+            let met = self.ranges.iter().filter(|(watched, _)| meets(watched));
+            found.extend(met.flat_map(|(_, members)| members));
         }
         found
     }
@@ -73,6 +74,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
             }
             self.range_index.containing(key, &mut |range| by_range.entry(range).or_default().push(event));
         }
+
         let keys = by_key.into_iter().map(|(key, events)| (self.keys[key].iter().copied().collect(), events));
         let ranges = by_range
             .into_iter()
@@ -84,5 +86,8 @@ impl<W: Copy + Ord> WatchIndex<W> {
 /// Returns whether it was the last watch of its key or range.
 fn remove_from<K: Ord, W: Ord>(watches: &mut BTreeMap<K, BTreeSet<W>>, key: &K, watch: W) -> bool {
     let is_last = watches.get_mut(key).is_some_and(|members| members.remove(&watch) && members.is_empty());
-    is_last && watches.remove(key).is_some()
+    if is_last {
+        watches.remove(key);
+    }
+    is_last
 }

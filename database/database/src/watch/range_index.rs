@@ -23,6 +23,7 @@ pub struct RangeIndex(Option<Box<Node>>);
 #[derive(Clone, Debug)]
 struct Node {
     range: Range,
+    /// The last end of all ranges in its subtree.
     last_end: Bytes,
     height: u8,
     children: [RangeIndex; 2],
@@ -32,11 +33,12 @@ impl RangeIndex {
     /// Adds a range that it does not have.
     pub fn insert(&mut self, range: Range) {
         let Some(node) = &mut self.0 else {
-            let (last_end, children) = (range.1.clone(), Default::default());
-            self.0 = Some(Box::new(Node { range, last_end, height: 1, children }));
+            let (_, last_end) = range.clone();
+            self.0 = Some(Box::new(Node { range, last_end, height: 1, children: Default::default() }));
             return;
         };
-        node.children[usize::from(range > node.range)].insert(range);
+        let side = if range > node.range { RIGHT } else { LEFT };
+        node.children[side].insert(range);
         self.balance();
     }
 
@@ -60,8 +62,9 @@ impl RangeIndex {
     pub fn containing<'i>(&'i self, key: &[u8], found: &mut impl FnMut(&'i Range)) {
         let Some(node) = self.0.as_ref().filter(|node| ends_after(&node.last_end, key)) else { return };
         node.children[LEFT].containing(key, found);
-        if node.range.0[..] <= *key {
-            if ends_after(&node.range.1, key) {
+        let (begin, end) = &node.range;
+        if begin[..] <= *key {
+            if ends_after(end, key) {
                 found(&node.range);
             }
             node.children[RIGHT].containing(key, found);
@@ -79,10 +82,14 @@ impl RangeIndex {
     /// Restores the balance and the summary of the root after a change in one of its subtrees.
     fn balance(&mut self) {
         let Some(node) = &mut self.0 else { return };
-        let Some(side) = node.higher_side(2) else { return node.summarize() };
+        let Some(side) = node.higher_side(2) else {
+            node.summarize();
+            return;
+        };
+        // A child that leans inwards is turned first, or the tree would lean the other way.
         let child = &mut node.children[side];
-        if child.0.as_ref().and_then(|child| child.higher_side(1)) == Some(1 - side) {
-            child.rotate(1 - side);
+        if child.0.as_ref().and_then(|child| child.higher_side(1)) == Some(opposite(side)) {
+            child.rotate(opposite(side));
         }
         self.rotate(side);
     }
@@ -91,9 +98,9 @@ impl RangeIndex {
     fn rotate(&mut self, side: usize) {
         let mut old = self.0.take().expect("a tree with a higher side has a root");
         let mut new = old.children[side].0.take().expect("the higher side has a node");
-        old.children[side].0 = new.children[1 - side].0.take();
+        old.children[side].0 = new.children[opposite(side)].0.take();
         old.summarize();
-        new.children[1 - side].0 = Some(old);
+        new.children[opposite(side)].0 = Some(old);
         new.summarize();
         self.0 = Some(new);
     }
@@ -103,15 +110,22 @@ impl Node {
     /// The side that is higher than the other by at least so many levels.
     fn higher_side(&self, levels: u8) -> Option<usize> {
         let [left, right] = self.children.each_ref().map(RangeIndex::height);
-        (left.abs_diff(right) >= levels).then_some(usize::from(right > left))
+        let side = if right > left { RIGHT } else { LEFT };
+        (left.abs_diff(right) >= levels).then_some(side)
     }
 
+    /// Computes its height and its last end from those of its children.
     fn summarize(&mut self) {
         self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
         let ends = self.children.iter().flat_map(|child| &child.0).map(|child| &child.last_end);
-        let last = ends.chain([&self.range.1]).max_by_key(|end| (end[..] == *INFINITE, *end));
+        let (_, own_end) = &self.range;
+        let last = ends.chain([own_end]).max_by_key(|end| (end[..] == *INFINITE, *end));
         self.last_end = last.expect("the node has an end itself").clone();
     }
+}
+
+fn opposite(side: usize) -> usize {
+    if side == LEFT { RIGHT } else { LEFT }
 }
 
 fn ends_after(end: &[u8], key: &[u8]) -> bool {

@@ -35,12 +35,25 @@ pub struct Hub {
     remote: Remote,
 }
 
-type WatchKey = (RequestId, WatchId);
+/// Names a watch among those of all streams. The watches of one stream are neighbours in its order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct WatchKey {
+    stream: RequestId,
+    id: WatchId,
+}
+
+impl WatchKey {
+    /// The output that tells the client of the watch's end.
+    fn canceled(self, revision: Revision, reason: WatchEnd) -> (RequestId, WatchOutput) {
+        (self.stream, WatchOutput::Canceled { id: self.id, revision, reason })
+    }
+}
 
 #[derive(Clone, Debug, Default)]
 struct Stream {
     /// The local watches.
     watches: BTreeMap<WatchId, Watch>,
+    /// The remote watches, which [`Remote`] keeps.
     remote: BTreeMap<WatchId, Serial>,
     /// The remote watches that have events, and wait until the client has room.
     blocked: BTreeSet<Serial>,
@@ -82,7 +95,8 @@ impl Untaken {
     }
 
     fn take(&mut self, outputs: u32) {
-        self.bytes -= self.outputs.drain(..self.outputs.len().min(outputs as usize)).sum::<usize>();
+        let count = self.outputs.len().min(outputs as usize);
+        self.bytes -= self.outputs.drain(..count).sum::<usize>();
     }
 }
 
@@ -114,9 +128,10 @@ impl Hub {
         match control {
             WatchControl::Create(create) => self.create(stream, create, history, out),
             WatchControl::Cancel(id) => {
-                if self.remove((stream, id)) {
+                let key = WatchKey { stream, id };
+                if self.remove(key) {
                     let revision = history.revision();
-                    out.push((stream, WatchOutput::Canceled { id, revision, reason: WatchEnd::Asked }));
+                    out.push(key.canceled(revision, WatchEnd::Asked));
                     // The remaining watches may all be synced.
                     self.answer_progress(stream, revision, out);
                 }
@@ -144,14 +159,10 @@ impl Hub {
 
     /// Removes a stream and its watches.
     pub fn close(&mut self, stream: RequestId) {
-        let watches = self
-            .streams
-            .get(&stream)
-            .into_iter()
-            .flat_map(|stream| stream.watches.keys().chain(stream.remote.keys()));
-        let ids: Vec<WatchId> = watches.copied().collect();
+        let Some(state) = self.streams.get(&stream) else { return };
+        let ids: Vec<WatchId> = state.watches.keys().chain(state.remote.keys()).copied().collect();
         for id in ids {
-            self.remove((stream, id));
+            self.remove(WatchKey { stream, id });
         }
         self.streams.remove(&stream);
     }
@@ -165,26 +176,26 @@ impl Hub {
         revision: Revision,
         out: &mut HubOutput,
     ) -> Vec<RequestId> {
+        let needs_lost = |range: &KeyRange, next: Revision| next < compacted && range.span().overlaps(span);
         let mut lost = Vec::new();
-        for (stream, state) in &self.streams {
-            let local = state.watches.iter().map(|(id, watch)| (id, &watch.range, watch.next));
-            let remote = state
-                .remote
-                .iter()
-                .filter_map(|(id, serial)| self.wanted(*serial).map(|it| (id, it.range, it.from)));
-            let concerned = local
-                .chain(remote)
-                .filter(|(_, range, next)| *next < compacted && range.span().overlaps(span));
-            lost.extend(concerned.map(|(id, ..)| (*stream, *id)));
+        for (&stream, state) in &self.streams {
+            for (&id, watch) in &state.watches {
+                if needs_lost(&watch.range, watch.next) {
+                    lost.push(WatchKey { stream, id });
+                }
+            }
+            for (&id, &serial) in &state.remote {
+                if self.wanted(serial).is_some_and(|wanted| needs_lost(wanted.range, wanted.from)) {
+                    lost.push(WatchKey { stream, id });
+                }
+            }
         }
-        for (stream, id) in lost.iter().copied() {
-            self.remove((stream, id));
-            out.push((
-                stream,
-                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
-            ));
+
+        for &key in &lost {
+            self.remove(key);
+            out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
         }
-        lost.into_iter().map(|(stream, _)| stream).collect()
+        lost.into_iter().map(|key| key.stream).collect()
     }
 
     /// Sends the events of the new revisions up to `revision` to their watches. The events are in
@@ -209,21 +220,25 @@ impl Hub {
         let mut slow = BTreeSet::new();
         for (members, matched) in self.index.matches(events) {
             let mut shared = SharedEvents::new();
-            for key @ (stream, id) in members.into_iter().filter(&chosen) {
+            for key in members.into_iter().filter(&chosen) {
+                let WatchKey { stream, id } = key;
                 let Some(state) = self.streams.get_mut(&stream) else { continue };
                 let Some(watch) = state.watches.get_mut(&id) else { continue };
                 let Some(first) = watch.lacked(&matched).iter().find(|event| watch.wants(event)) else {
                     continue;
                 };
                 if !state.untaken.has_room() {
-                    (watch.next, watch.waits_since) = (first.kv.mod_revision, self.pages);
+                    watch.next = first.kv.mod_revision;
+                    watch.waits_since = self.pages;
                     slow.insert(key);
                     continue;
                 }
+
                 let events = watch.share_of(&matched, &mut shared);
                 let last = events.last().unwrap_or(first).kv.mod_revision;
                 state.untaken.add(&events);
-                (watch.next, state.progress_min) = (last + 1, revision);
+                watch.next = last + 1;
+                state.progress_min = revision;
                 let revision = header.unwrap_or(last);
                 out.push((stream, WatchOutput::Events { id, revision, events }));
             }
@@ -246,7 +261,7 @@ impl Hub {
     /// Whether some watch waits for deferred events, and its client has room.
     pub fn has_deferred(&self) -> bool {
         let is_deferred = |key| self.watch(key).is_some_and(|watch| watch.deferred.is_some());
-        self.behind.iter().any(|key| is_deferred(*key) && self.has_room(key.0))
+        self.behind.iter().any(|key| is_deferred(*key) && self.has_room(key.stream))
     }
 
     /// Continues after the store was replaced by a snapshot. The watches have the events up to
@@ -259,9 +274,14 @@ impl Hub {
 
     /// Lets a watch read history from a revision on. Returns it unless it was behind before.
     fn fall_behind(&mut self, key: WatchKey, from: Revision) -> Option<&mut Watch> {
-        let pages = self.behind.insert(key).then_some(self.pages)?;
+        let was_synced = self.behind.insert(key);
+        if !was_synced {
+            return None;
+        }
+        let pages = self.pages;
         let watch = self.watch_mut(key)?;
-        (watch.next, watch.waits_since) = (watch.next.max(from), pages);
+        watch.next = watch.next.max(from);
+        watch.waits_since = pages;
         Some(watch)
     }
 
@@ -269,7 +289,7 @@ impl Hub {
         !self.index.is_empty() || self.has_remote()
     }
 
-    /// Number of watches.
+    /// The number of watches, local and remote.
     pub fn watches(&self) -> usize {
         self.streams.values().map(|stream| stream.watches.len()).sum::<usize>() + self.remote.len()
     }
@@ -281,7 +301,7 @@ impl Hub {
 
     /// Whether some watch is behind and its client has room.
     pub fn wants_history(&self) -> bool {
-        self.behind.iter().any(|(stream, _)| self.has_room(*stream))
+        self.behind.iter().any(|key| self.has_room(key.stream))
     }
 
     fn create(
@@ -293,15 +313,17 @@ impl Hub {
     ) {
         let revision = history.revision();
         let WatchCreate { id, range, start_revision, no_put, no_delete, prev_kv } = create;
-        self.remove((stream, id));
+        let key = WatchKey { stream, id };
+        self.remove(key);
         out.push((stream, WatchOutput::Created { id, revision }));
+
         // As in etcd, where -1 is the compacted revision until the first compaction.
         let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
         if start_revision < compacted.min(0) {
-            let reason = WatchEnd::Compacted(compacted);
-            out.push((stream, WatchOutput::Canceled { id, revision, reason }));
+            out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
             return;
         }
+
         let next = if start_revision <= 0 { revision + 1 } else { start_revision };
         let watch = Watch {
             range,
@@ -315,15 +337,12 @@ impl Hub {
         };
         self.streams.entry(stream).or_default().progress_min = revision;
         if self.remote.holds(&watch.range) {
-            self.add_local((stream, id), watch, revision);
+            self.add_local(key, watch, revision);
         } else if next < compacted {
             // Replicas keep compacted history for a moment, but only for the existing watches.
-            out.push((
-                stream,
-                WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) },
-            ));
+            out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
         } else {
-            self.add_remote((stream, id), watch, revision);
+            self.add_remote(key, watch, revision);
         }
     }
 
@@ -332,16 +351,17 @@ impl Hub {
             self.behind.insert(key);
         }
         self.index.insert(&watch.range, key);
-        self.streams.entry(key.0).or_default().watches.insert(key.1, watch);
+        self.streams.entry(key.stream).or_default().watches.insert(key.id, watch);
     }
 
+    /// Answers a stream's requests for progress, unless one of its local watches is behind.
     pub(crate) fn answer_progress(&mut self, stream: RequestId, revision: Revision, out: &mut HubOutput) {
         let Some(state) = self.streams.get_mut(&stream) else { return };
-        if state.progress_asked.is_empty()
-            || self.behind.range((stream, WatchId::MIN)..=(stream, WatchId::MAX)).next().is_some()
-        {
+        let own_keys = WatchKey { stream, id: WatchId::MIN }..=WatchKey { stream, id: WatchId::MAX };
+        if state.progress_asked.is_empty() || self.behind.range(own_keys).next().is_some() {
             return;
         }
+
         for id in std::mem::take(&mut state.progress_asked) {
             // A client resumes after the last progress, so one below a watch's start would bring
             // it older events. As in etcd, the request is dropped: that start may be far away.
@@ -351,7 +371,9 @@ impl Hub {
             }
             match self.remote.progress(state, id, revision).filter(|reached| *reached >= start) {
                 Some(revision) => out.push((stream, WatchOutput::Progress { id, revision })),
-                None => drop(state.progress_asked.insert(id)),
+                None => {
+                    state.progress_asked.insert(id);
+                }
             }
         }
     }
@@ -360,16 +382,17 @@ impl Hub {
         self.streams.get(&stream).is_some_and(|state| state.untaken.has_room())
     }
 
-    fn watch(&self, (stream, id): WatchKey) -> Option<&Watch> {
-        self.streams.get(&stream)?.watches.get(&id)
+    fn watch(&self, key: WatchKey) -> Option<&Watch> {
+        self.streams.get(&key.stream)?.watches.get(&key.id)
     }
 
-    fn watch_mut(&mut self, (stream, id): WatchKey) -> Option<&mut Watch> {
-        self.streams.get_mut(&stream)?.watches.get_mut(&id)
+    fn watch_mut(&mut self, key: WatchKey) -> Option<&mut Watch> {
+        self.streams.get_mut(&key.stream)?.watches.get_mut(&key.id)
     }
 
+    /// Removes a local or a remote watch, and returns whether there was one.
     fn remove(&mut self, key: WatchKey) -> bool {
-        let local = self.streams.get_mut(&key.0).and_then(|state| state.watches.remove(&key.1));
+        let local = self.streams.get_mut(&key.stream).and_then(|state| state.watches.remove(&key.id));
         let Some(watch) = local else { return self.remove_if_remote(key) };
         self.index.remove(&watch.range, key);
         self.behind.remove(&key);
@@ -377,16 +400,26 @@ impl Hub {
     }
 }
 
-/// The events for the watches of one range, by the number that they lack and their filters. A
-/// hundred watches that want the same events cost a hundred references.
-type SharedEvents = BTreeMap<(usize, bool, bool), Arc<[Event]>>;
+/// The events for the watches of one range. A hundred watches that want the same events cost a
+/// hundred references.
+type SharedEvents = BTreeMap<Selection, Arc<[Event]>>;
+
+/// What decides which events of its range a watch gets.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Selection {
+    /// The number of events that it lacks, counted from the newest.
+    lacked: usize,
+    no_put: bool,
+    no_delete: bool,
+}
 
 impl Watch {
     /// Those events of its range that it wants and lacks.
     fn share_of(&self, matched: &[&Event], shared: &mut SharedEvents) -> Arc<[Event]> {
         let lacked = self.lacked(matched);
         let wanted = || lacked.iter().copied().filter(|event| self.wants(event)).cloned().collect();
-        Arc::clone(shared.entry((lacked.len(), self.no_put, self.no_delete)).or_insert_with(wanted))
+        let selection = Selection { lacked: lacked.len(), no_put: self.no_put, no_delete: self.no_delete };
+        Arc::clone(shared.entry(selection).or_insert_with(wanted))
     }
 
     fn lacked<'m, 'e>(&self, matched: &'m [&'e Event]) -> &'m [&'e Event] {

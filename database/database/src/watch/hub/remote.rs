@@ -22,6 +22,7 @@ pub(crate) type Serial = u64;
 pub(super) struct Remote {
     /// The keys that this member holds; `None` while the keyspace is whole.
     held: Option<SpanSet>,
+    /// The serial of the newest watch.
     last: Serial,
     watches: BTreeMap<Serial, RemoteWatch>,
     /// All remote watches, synced or not.
@@ -89,16 +90,16 @@ impl Remote {
 
     /// The progress of a watch or a stream, unless remote watches are too far behind.
     pub fn progress(&self, stream: &Stream, id: Option<WatchId>, revision: Revision) -> Option<Revision> {
-        let behind = |serial: &Serial| self.watches.get(serial).filter(|_| !self.synced.contains(serial));
-        let (reached, min) = match id.map(|id| stream.remote.get(&id).and_then(behind)) {
-            Some(Some(remote)) => (remote.watch.next - 1, remote.progress_min),
-            Some(None) => return Some(revision),
-            None => {
-                let reached = stream.remote.values().filter_map(behind).map(|remote| remote.watch.next - 1);
-                (reached.fold(revision, Ord::min), stream.progress_min)
-            }
+        let behind =
+            |serial: &Serial| if self.synced.contains(serial) { None } else { self.watches.get(serial) };
+        let Some(id) = id else {
+            let each_reached = stream.remote.values().filter_map(behind).map(|remote| remote.watch.next - 1);
+            let reached = each_reached.fold(revision, Ord::min);
+            return (reached >= stream.progress_min).then_some(reached);
         };
-        (reached >= min).then_some(reached)
+        let Some(remote) = stream.remote.get(&id).and_then(behind) else { return Some(revision) };
+        let reached = remote.watch.next - 1;
+        (reached >= remote.progress_min).then_some(reached)
     }
 
     /// Notes that the revisions from `first` to `last` may have changed the keys of a watch.
@@ -120,18 +121,23 @@ impl Hub {
             return;
         }
         self.remote.held = Some(held.clone());
-        let local = self
-            .streams
-            .iter()
-            .flat_map(|(stream, state)| state.watches.iter().map(|(id, watch)| ((*stream, *id), watch)));
-        let lost = local.filter(|(_, watch)| !self.remote.holds(&watch.range));
-        for (key, mut watch) in lost.map(|(key, watch)| (key, watch.clone())).collect::<Vec<_>>() {
+
+        let mut lost = Vec::new();
+        for (&stream, state) in &self.streams {
+            for (&id, watch) in &state.watches {
+                if !self.remote.holds(&watch.range) {
+                    lost.push((WatchKey { stream, id }, watch.clone()));
+                }
+            }
+        }
+        for (key, mut watch) in lost {
             if !self.behind.contains(&key) {
                 watch.next = watch.next.max(published + 1);
             }
             self.remove(key);
             self.add_remote(key, watch, revision);
         }
+
         for serial in self.remote.synced.clone() {
             self.make_local_if_held(serial, revision);
         }
@@ -181,10 +187,11 @@ impl Hub {
         for (members, matched) in self.remote.index.matches(fetched.events) {
             let mut shared = SharedEvents::new();
             for serial in members {
-                let remote = self.remote.watches.get_mut(&serial).filter(|_| watches.contains(&serial));
-                let Some(RemoteWatch { key: (stream, id), watch, progress_min, .. }) = remote else {
+                if !watches.contains(&serial) {
                     continue;
-                };
+                }
+                let Some(remote) = self.remote.watches.get_mut(&serial) else { continue };
+                let RemoteWatch { key: WatchKey { stream, id }, watch, progress_min, .. } = remote;
                 let Some(state) = self.streams.get_mut(stream) else { continue };
                 let events = watch.share_of(&matched, &mut shared);
                 let Some(event) = events.first() else { continue };
@@ -194,16 +201,19 @@ impl Hub {
                     watches.remove(&serial);
                     continue;
                 }
+
                 state.untaken.add(&events);
                 state.progress_min = state.progress_min.max(fetched.revision);
                 *progress_min = fetched.revision.max(*progress_min);
                 out.push((*stream, WatchOutput::Events { id: *id, revision: fetched.revision, events }));
             }
         }
+
+        // Those that are left have the whole run now.
         let mut streams: BTreeSet<RequestId> = BTreeSet::new();
         watches.retain(|serial| {
             let Some(remote) = self.remote.watches.get_mut(serial) else { return false };
-            streams.insert(remote.key.0);
+            streams.insert(remote.key.stream);
             remote.watch.next = remote.watch.next.max(fetched.end);
             let is_due = remote.watch.next <= remote.touched.max(self.remote.all_touched);
             if !is_due {
@@ -212,7 +222,9 @@ impl Hub {
             }
             is_due
         });
-        streams.into_iter().for_each(|stream| self.answer_progress(stream, revision, out));
+        for stream in streams {
+            self.answer_progress(stream, revision, out);
+        }
     }
 
     /// Cancels a watch whose next events are compacted.
@@ -223,17 +235,18 @@ impl Hub {
         revision: Revision,
         out: &mut HubOutput,
     ) {
-        let Some(RemoteWatch { key: (stream, id), .. }) = self.remove_remote(serial) else { return };
-        out.push((stream, WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) }));
-        self.answer_progress(stream, revision, out);
+        let Some(RemoteWatch { key, .. }) = self.remove_remote(serial) else { return };
+        out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
+        self.answer_progress(key.stream, revision, out);
     }
 
     /// Adds a watch that lacks the events from its next revision on.
     pub(super) fn add_remote(&mut self, key: WatchKey, watch: Watch, revision: Revision) {
         let remote = &mut self.remote;
         remote.last += 1;
-        let (serial, next) = (remote.last, watch.next);
-        self.streams.entry(key.0).or_default().remote.insert(key.1, serial);
+        let serial = remote.last;
+        let next = watch.next;
+        self.streams.entry(key.stream).or_default().remote.insert(key.id, serial);
         remote.index.insert(&watch.range, serial);
         remote.synced.insert(serial);
         remote.watches.insert(serial, RemoteWatch { key, watch, touched: 0, progress_min: revision });
@@ -241,17 +254,18 @@ impl Hub {
     }
 
     /// Removes a watch if it is a remote one, and returns whether it was.
-    pub(super) fn remove_if_remote(&mut self, (stream, id): WatchKey) -> bool {
-        let serial = self.streams.get(&stream).and_then(|state| state.remote.get(&id).copied());
-        serial.is_some_and(|serial| self.remove_remote(serial).is_some())
+    pub(super) fn remove_if_remote(&mut self, key: WatchKey) -> bool {
+        let Some(state) = self.streams.get(&key.stream) else { return false };
+        let Some(&serial) = state.remote.get(&key.id) else { return false };
+        self.remove_remote(serial).is_some()
     }
 
     fn remove_remote(&mut self, serial: Serial) -> Option<RemoteWatch> {
         let remote = self.remote.watches.remove(&serial)?;
         self.remote.index.remove(&remote.watch.range, serial);
         self.remote.synced.remove(&serial);
-        if let Some(state) = self.streams.get_mut(&remote.key.0) {
-            state.remote.remove(&remote.key.1);
+        if let Some(state) = self.streams.get_mut(&remote.key.stream) {
+            state.remote.remove(&remote.key.id);
             state.blocked.remove(&serial);
         }
         Some(remote)
@@ -262,7 +276,8 @@ impl Hub {
         if self.wanted(serial).is_some_and(|wanted| self.remote.holds(wanted.range))
             && let Some(RemoteWatch { key, mut watch, .. }) = self.remove_remote(serial)
         {
-            (watch.next, watch.deferred) = (watch.next.max(revision + 1), None);
+            watch.next = watch.next.max(revision + 1);
+            watch.deferred = None;
             self.add_local(key, watch, revision);
         }
     }
