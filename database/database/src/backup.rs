@@ -40,7 +40,10 @@ impl PageOrder {
     /// The order for the changes after the revision `after`, and up to `revision`.
     #[doc(hidden)]
     pub fn of_changes(after: Revision, revision: Revision) -> PageOrder {
-        let left = Vec::from_iter((after < revision).then(|| (Span::ALL, CopyCursor::after(after))));
+        let mut left = Vec::new();
+        if after < revision {
+            left.push((Span::ALL, CopyCursor::after(after)));
+        }
         PageOrder { left, revision }
     }
 
@@ -61,14 +64,17 @@ impl PageOrder {
     /// When it is not the next one.
     pub fn advance(&mut self, page: &CopyPage) -> Result<(), StoreError> {
         let fits = |(span, cursor): &mut (Span, CopyCursor)| {
-            (&span.start, &*cursor) == (&page.span.start, &page.cursor)
-                && span.covers(&page.span)
-                && !page.span.is_empty()
+            let begins_there = span.start == page.span.start && *cursor == page.cursor;
+            begins_there && span.covers(&page.span) && !page.span.is_empty()
         };
         let Some((span, cursor)) = self.left.pop_if(fits) else {
             return Err(StoreError::Snapshot("a page is missing or out of order".to_owned()));
         };
-        if let Some(start) = page.span.end.clone().filter(|_| page.span != span) {
+
+        // The rest of the span waits until the part of this page is complete.
+        if page.span != span
+            && let Some(start) = page.span.end.clone()
+        {
             self.left.push((Span { start, end: span.end }, cursor));
         }
         if page.next.complete_up_to() != Some(self.revision) {

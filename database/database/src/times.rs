@@ -21,6 +21,7 @@ use crate::codec::{Codec, decode_stored, record};
 pub const MARK_EVERY: Duration = Duration::from_secs(1);
 /// The numbers of the first page, and of the one after the last. The pages' names begin alike.
 const META_TIMES: &[u8] = b"times";
+/// The marks in a full page. Only the last page can have fewer.
 const PAGE_MARKS: usize = 64;
 /// The pages that stay although their revisions are compacted: an hour of a busy cluster.
 const PAGES_MIN: u64 = 64;
@@ -34,7 +35,7 @@ const SKEW_MILLIS_MAX: u64 = 60_000;
 pub struct Mark {
     /// The leader's time, in milliseconds since 1970.
     pub millis: u64,
-    /// The revision.
+    /// The leader's newest revision at that time.
     pub revision: Revision,
 }
 
@@ -58,6 +59,7 @@ pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), Sto
     if marks.last().is_some_and(|last| last.revision >= mark.revision) {
         return Ok(());
     }
+
     let last_dropped_millis = marks.last().map_or(0, |last| last.millis);
     let mut first_dropped_millis = None;
     while let Some(dropped) = marks.pop_if(|last| last.millis > mark.millis.saturating_add(SKEW_MILLIS_MAX)) {
@@ -74,18 +76,20 @@ pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), Sto
         Setback { first_dropped_millis, last_dropped_millis, millis, kept_revision, revision }
             .add_to(store)?;
     }
+
     mark.millis = mark.millis.max(marks.last().map_or(0, |last| last.millis));
     if marks.len() % PAGE_MARKS == 0 {
+        // The last page is full, or there is none. A new one may take the place of old ones.
         marks = Vec::new();
         end += 1;
         let compacted = store.compacted();
-        while end - first > PAGES_MAX
-            || end - first > PAGES_MIN && page(store, first)?.iter().all(|it| it.revision < compacted)
-        {
+        let is_compacted = |marks: Vec<Mark>| marks.iter().all(|mark| mark.revision < compacted);
+        while end - first > PAGES_MAX || (end - first > PAGES_MIN && is_compacted(page(store, first)?)) {
             store.set_meta(&page_name(first), None);
             first += 1;
         }
     }
+
     marks.push(mark);
     store.set_meta(&page_name(end - 1), Some(marks.to_bytes()));
     store.set_meta(META_TIMES, Some((first, end).to_bytes()));
@@ -95,7 +99,9 @@ pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), Sto
 /// Removes all marks. Without later ones, the last would stand for all later times.
 pub(crate) fn clear<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     let (first, end): (u64, u64) = decoded(store.meta(META_TIMES)?)?;
-    (first..end).for_each(|number| store.set_meta(&page_name(number), None));
+    for number in first..end {
+        store.set_meta(&page_name(number), None);
+    }
     store.set_meta(META_TIMES, None);
     setbacks::clear(store);
     Ok(())
@@ -109,7 +115,8 @@ pub fn doubt<S: Reader>(view: &View<S>, millis: u64, now: u64) -> Result<Option<
     let (Some(early), _) = split(view, |mark| mark.millis <= millis, 0)? else { return Ok(None) };
     let all = Setback::all(view)?.into_iter();
     // The advice names a time before the step, which must be before all steps that are in the way.
-    Ok(all.filter(|it| it.puts_in_doubt(millis, early.millis, now)).min_by_key(|it| it.millis))
+    let in_the_way = all.filter(|setback| setback.puts_in_doubt(millis, early.millis, now));
+    Ok(in_the_way.min_by_key(|setback| setback.millis))
 }
 
 /// The last mark that `is_early`, and up to `count` marks after it.
@@ -122,6 +129,8 @@ pub fn split<S: Reader>(
     count: usize,
 ) -> Result<(Option<Mark>, Vec<Mark>), StoreError> {
     let page = |number| decoded::<Vec<Mark>>(view.meta(&page_name(number))?);
+
+    // A bisection finds the last page that begins with an early mark, or else the first page.
     let (mut low, end): (u64, u64) = decoded(view.meta(META_TIMES)?)?;
     let mut high = end;
     while high - low > 1 {
@@ -132,8 +141,10 @@ pub fn split<S: Reader>(
             high = middle;
         }
     }
+
     let mut later = page(low)?;
-    let early = later.drain(..later.partition_point(&is_early)).next_back();
+    let early_count = later.partition_point(&is_early);
+    let early = later.drain(..early_count).next_back();
     for number in low + 1..end {
         if later.len() >= count {
             break;

@@ -1,7 +1,6 @@
 //! Changes of users, roles and permissions, with etcd's rules.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 use synod_storage::mvcc::KeyRange;
@@ -86,7 +85,7 @@ pub enum UserChange {
     },
 }
 
-// The tags from 13 to 20 belong to other changes: see `Change::encode`.
+// The tags from 13 to 21 belong to other changes: see `crate::change::tag`.
 variants!(UserChange {
     0 => Enable,
     1 => Disable,
@@ -114,6 +113,7 @@ impl AuthState {
         if self.to_bytes().len() + change.to_bytes().len() > STATE_BYTES_MAX {
             return Err(AuthError::TooLarge);
         }
+
         match change {
             UserChange::Login { .. } => unreachable!("a login has returned above"),
             UserChange::Enable => return self.enable().map(|()| None),
@@ -156,11 +156,7 @@ impl AuthState {
                 }
                 self.allow(&name);
             }
-            UserChange::AddRole(name) => match self.roles.entry(name) {
-                Entry::Vacant(vacant) if vacant.key().is_empty() => return Err(AuthError::EmptyRole),
-                Entry::Vacant(vacant) => drop(vacant.insert(Role::default())),
-                Entry::Occupied(_) => return Err(AuthError::RoleExists),
-            },
+            UserChange::AddRole(name) => self.add_role(name)?,
             UserChange::DeleteRole(name) => self.delete_role(&name)?,
             UserChange::GrantPermission { role, range, access } => {
                 if !may_be_granted(&range) {
@@ -191,7 +187,9 @@ impl AuthState {
     pub(crate) fn made_by(revision: u64, changes: Vec<UserChange>) -> Result<AuthState, AuthError> {
         let mut state = AuthState::default();
         state.version.revision = revision.clamp(1, IMPORTED_REVISION_MAX);
-        changes.into_iter().try_for_each(|change| state.change(&Caller::Member, change).map(drop))?;
+        for change in changes {
+            state.change(&Caller::Member, change)?;
+        }
         Ok(state)
     }
 
@@ -204,6 +202,8 @@ impl AuthState {
             let old = self.users.get(name).filter(|old| old.password == user.password);
             user.password_since = old.map_or(revision, |old| old.password_since);
         }
+
+        // The revision rises only if anything else differs.
         new.version.revision = self.version.revision;
         new.logins_since =
             if self.version.enabled && !new.version.enabled { revision } else { self.logins_since };
@@ -239,17 +239,28 @@ impl AuthState {
         if name.is_empty() {
             return Err(AuthError::NoUser);
         }
+        if self.users.contains_key(&name) {
+            return Err(AuthError::UserExists);
+        }
         let user = User {
             no_password: password.is_none(),
             password: password.unwrap_or_default(),
             password_since: self.version.revision + 1,
             ..User::default()
         };
-        match self.users.entry(name.clone()) {
-            Entry::Vacant(vacant) => drop(vacant.insert(user)),
-            Entry::Occupied(_) => return Err(AuthError::UserExists),
-        }
+        self.users.insert(name.clone(), user);
         self.allow(&name);
+        Ok(())
+    }
+
+    fn add_role(&mut self, name: String) -> Result<(), AuthError> {
+        if self.roles.contains_key(&name) {
+            return Err(AuthError::RoleExists);
+        }
+        if name.is_empty() {
+            return Err(AuthError::EmptyRole);
+        }
+        self.roles.insert(name, Role::default());
         Ok(())
     }
 

@@ -107,7 +107,7 @@ pub struct AuthState {
     allowed: BTreeMap<String, Allowed>,
 }
 
-/// A user.
+/// A name under which clients log in, with what it has been granted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct User {
@@ -223,12 +223,12 @@ impl AuthState {
         Ok(state)
     }
 
-    /// The version.
+    /// What tells this state from all others of the cluster, and whether requests need a user.
     pub fn version(&self) -> AuthVersion {
         self.version
     }
 
-    /// A user.
+    /// The user with this name; `None` if there is none.
     pub fn user(&self, name: &str) -> Option<&User> {
         self.users.get(name)
     }
@@ -238,7 +238,7 @@ impl AuthState {
         self.users.keys().map(String::as_str)
     }
 
-    /// A role.
+    /// The role with this name; `None` if it was never added, which may hold for [`ROOT`] too.
     pub fn role(&self, name: &str) -> Option<&Role> {
         self.roles.get(name)
     }

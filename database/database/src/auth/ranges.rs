@@ -17,7 +17,8 @@ impl KeySet {
         if let Some((before, before_end)) = self.0.range(..=start.clone()).next_back()
             && reaches(before_end.as_ref(), &start)
         {
-            (start, end) = (before.clone(), later(before_end.clone(), end));
+            start = before.clone();
+            end = later(before_end.clone(), end);
         }
         let from = |start: &Bytes| (Bound::Included(start.clone()), Bound::Unbounded);
         while let Some((next, next_end)) = self.0.range::<Bytes, _>(from(&start)).next()
@@ -76,6 +77,7 @@ fn reaches(end: Option<&Bytes>, key: &Bytes) -> bool {
     end.is_none_or(|end| end >= key)
 }
 
+/// The later of two ends, where `None` is beyond all keys.
 fn later(one: Option<Bytes>, other: Option<Bytes>) -> Option<Bytes> {
     Some(one?.max(other?))
 }

@@ -18,7 +18,9 @@ use synod_machine::Fingerprint;
 use super::AuthError;
 use crate::codec::record;
 
+/// The records of the store over which the cache of one group is spread.
 const RECORDS_OF_GROUP: u64 = 16;
+/// The most authenticators in one record.
 const AUTHENTICATORS_MAX: usize = 64;
 
 /// A login with a ticket that a member has checked.
@@ -35,7 +37,7 @@ pub struct TicketLogin {
     authenticator: Authenticator,
 }
 
-/// The time of an authenticator since 1970, and its hash.
+/// The time of an authenticator since 1970, and the low and the high half of its hash.
 type Authenticator = (Duration, u64, u64);
 
 impl TicketLogin {
@@ -47,15 +49,17 @@ impl TicketLogin {
         checked: u64,
         (principal, time, hash): (&str, Duration, [u8; 16]),
     ) -> Self {
-        let (mut group, hash) = (Fingerprint::default(), u128::from_le_bytes(hash));
+        let mut group = Fingerprint::default();
         group.write(principal.as_bytes());
+        let hash = u128::from_le_bytes(hash);
         let authenticator = (time, hash as u64, (hash >> 64) as u64);
         TicketLogin { token, user, checked, group: group.finish() as u8, authenticator }
     }
 
     /// The name of the metadata that has its part of the cache.
     pub(crate) fn record(&self) -> Vec<u8> {
-        format!("authenticators/{}/{}", self.group, self.authenticator.1 % RECORDS_OF_GROUP).into_bytes()
+        let (_, low_hash, _) = self.authenticator;
+        format!("authenticators/{}/{}", self.group, low_hash % RECORDS_OF_GROUP).into_bytes()
     }
 }
 
@@ -73,11 +77,14 @@ record!(Replays { floor, seen });
 impl Replays {
     /// Remembers the authenticator of a login, unless it may have been seen.
     pub fn admit(&mut self, login: &TicketLogin) -> Result<(), AuthError> {
-        if login.authenticator.0 <= self.floor || !self.seen.insert(login.authenticator) {
+        let (time, ..) = login.authenticator;
+        if time <= self.floor || self.seen.contains(&login.authenticator) {
             return Err(AuthError::Replay);
         }
+        self.seen.insert(login.authenticator);
         if self.seen.len() > AUTHENTICATORS_MAX {
-            self.floor = self.seen.pop_first().expect("the record is full").0;
+            let (oldest_time, ..) = self.seen.pop_first().expect("the record is full");
+            self.floor = oldest_time;
         }
         Ok(())
     }

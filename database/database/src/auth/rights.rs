@@ -82,7 +82,9 @@ impl<'s> Rights<'s> {
             (Extent::Some(allowed), Access::Read) => allowed.read.first_outside(seek),
             (Extent::Some(allowed), Access::Write) => allowed.write.first_outside(seek),
             (Extent::Some(allowed), Access::ReadWrite) => {
-                Ok(allowed.read.first_outside(&mut seek)?.or(allowed.write.first_outside(seek)?))
+                let unreadable = allowed.read.first_outside(&mut seek)?;
+                let unwritable = allowed.write.first_outside(seek)?;
+                Ok(unreadable.or(unwritable))
             }
         }
     }

@@ -76,7 +76,8 @@ impl Frame {
     /// # Errors
     /// When the store cannot be read, or changes cannot lead from `wanted` to this view.
     pub fn begin<S: Reader>(view: &View<S>, wanted: &Wanted, millis: u64) -> Result<Frame, StoreError> {
-        let (revision, compacted) = (view.revision(), view.compacted());
+        let revision = view.revision();
+        let compacted = view.compacted();
         let after = wanted.after.unwrap_or(revision);
         if !(1..=revision).contains(&after) {
             return Err(StoreError::FutureRevision { requested: after, current: revision });
@@ -86,8 +87,11 @@ impl Frame {
         if abandoned.iter().flatten().any(|(_, at)| *at > after) {
             return Err(StoreError::Compacted { requested: after, compacted });
         }
+
         let version = auth_version_of(view)?;
         let users = if wanted.users == Some(version) { None } else { view.meta(META_STATE)? };
+        let leases = if wanted.lists_leases { view.leases()? } else { Vec::new() };
+        let (_, marks) = times::split(view, |mark| mark.revision <= wanted.marked, usize::MAX)?;
         Ok(Frame {
             after,
             until: revision,
@@ -95,10 +99,10 @@ impl Frame {
             index: view.applied_index(),
             millis,
             compacted,
-            leases: BTreeMap::from_iter(if wanted.lists_leases { view.leases()? } else { Vec::new() }),
+            leases: BTreeMap::from_iter(leases),
             has_all_leases: wanted.lists_leases,
             users: users.map(|users| (version, users)),
-            marks: times::split(view, |mark| mark.revision <= wanted.marked, usize::MAX)?.1,
+            marks,
             ..Frame::default()
         })
     }
@@ -114,7 +118,9 @@ impl Frame {
         page: &CopyPage,
     ) -> Result<(), StoreError> {
         for id in BTreeSet::from_iter(page.leases()) {
-            self.leases.extend(view.lease_ttl_seconds(id)?.map(|ttl| (id, ttl)));
+            if let Some(ttl) = view.lease_ttl_seconds(id)? {
+                self.leases.insert(id, ttl);
+            }
         }
         self.pages.push(bytes);
         Ok(())
@@ -126,14 +132,19 @@ impl Frame {
     /// # Errors
     /// When a page is damaged.
     pub fn shorten(&mut self, known: &BTreeMap<LeaseId, i64>) -> Result<(), StoreError> {
-        if std::mem::take(&mut self.has_all_leases) {
-            let mut named = BTreeSet::new();
-            for page in self.pages.iter().filter(|_| !self.leases.is_empty()) {
+        if !self.has_all_leases {
+            return Ok(());
+        }
+        self.has_all_leases = false;
+
+        let mut named = BTreeSet::new();
+        if !self.leases.is_empty() {
+            for page in &self.pages {
                 named.extend(CopyPage::of(page)?.leases());
             }
-            self.ended_leases = known.keys().copied().filter(|id| !self.leases.contains_key(id)).collect();
-            self.leases.retain(|id, ttl| named.contains(id) || known.get(id) != Some(ttl));
         }
+        self.ended_leases = known.keys().copied().filter(|id| !self.leases.contains_key(id)).collect();
+        self.leases.retain(|id, ttl| named.contains(id) || known.get(id) != Some(ttl));
         Ok(())
     }
 

@@ -117,28 +117,36 @@ impl RecordChange {
             }
             RecordChange::Begin(mut new) => {
                 // The last report of the writer before may have arrived in between.
-                let same_line = records.iter().filter(|it| it.line == new.line);
-                new.fetched = same_line.fold(new.fetched, |fetched, it| fetched.max(it.fetched));
-                records.retain(|it| it.line != new.line && it.target != new.target);
-                if records.len() >= BACKUPS_MAX {
-                    records.retain(|it| !it.is_inherited());
+                for old in records.iter().filter(|old| old.line == new.line) {
+                    new.fetched = new.fetched.max(old.fetched);
                 }
-                records.extend((records.len() < BACKUPS_MAX).then_some(new));
+                records.retain(|old| old.line != new.line && old.target != new.target);
+                if records.len() >= BACKUPS_MAX {
+                    records.retain(|old| !old.is_inherited());
+                }
+                if records.len() < BACKUPS_MAX {
+                    records.push(new);
+                }
             }
             RecordChange::Report(new, least) => {
-                let fits =
-                    |it: &&mut Record| (it.line, it.writer) == (new.line, new.writer) && it.fetched >= least;
+                let fits = |old: &&mut Record| {
+                    old.line == new.line && old.writer == new.writer && old.fetched >= least
+                };
                 if let Some(record) = records.iter_mut().find(fits) {
                     // A report whose answer was lost may arrive after the next one.
                     *record = Record { fetched: record.fetched.max(new.fetched), ..new };
                 }
             }
             RecordChange::Lapse(line, saved) => {
-                let lapsed = records.iter_mut().filter(|it| (it.line, it.saved) == (line, saved));
-                lapsed.for_each(|it| it.holds_history = false);
+                for record in &mut records {
+                    if record.line == line && record.saved == saved {
+                        record.holds_history = false;
+                    }
+                }
             }
             RecordChange::Forget(line) => records.retain(|it| it.line != line),
         }
+
         store.set_meta(META_BACKUPS, (!records.is_empty()).then(|| records.to_bytes()));
         writers::update(store, state, |state| has_record(state, &records))
     }

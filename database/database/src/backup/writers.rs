@@ -78,8 +78,10 @@ pub(super) fn update<K: Kv>(
     let former = decoded(store.meta(META_WRITERS)?)?;
     let mut states = former.clone();
     states.retain(&is_present);
+
     // A report whose answer was lost may arrive after the next one.
-    let is_late = |new: &WriterState| states.iter().any(|it| it.line == new.line && it.serial >= new.serial);
+    let is_late =
+        |new: &WriterState| states.iter().any(|old| old.line == new.line && old.serial >= new.serial);
     if let Some(new) = new.filter(|new| is_present(new) && !is_late(new)) {
         states.retain(|it| it.line != new.line);
         states.push(new);

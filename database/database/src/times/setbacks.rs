@@ -14,6 +14,7 @@ use synod_storage::mvcc::{Revision, Store, StoreError, View};
 use crate::codec::{Codec, decode_stored, record};
 
 const META_SETBACKS: &[u8] = b"setbacks";
+/// The most steps that are kept. The oldest one makes room.
 const SETBACKS_MAX: usize = 64;
 
 /// A step back of the clock, which has dropped some marks. Times are in milliseconds since 1970.
