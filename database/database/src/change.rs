@@ -18,13 +18,39 @@ use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 pub use crate::attributes::CLIENT_URLS_MAX;
 
 /// The header has the level, the kind and four numbers. It is the same at every level.
-const HEADER_BYTES: usize = 2 + 4 * 8;
+const HEADER_BYTES: usize = NUMBERS_OFFSET + 4 * size_of::<u64>();
+/// The places in the header of the kind and of the first number.
+const KIND_OFFSET: usize = 1;
+const NUMBERS_OFFSET: usize = 2;
 
-/// The kinds of changes that have an operation.
-const STORE: u8 = 0;
-const GUARDED: u8 = 30;
-/// The kind of the other changes that have a caller. A tag after the caller tells them apart.
-const BY_CALLER: u8 = 31;
+/// The byte of the header that says how to read the change. These numbers are in users' logs.
+mod kind {
+    pub const STORE: u8 = 0;
+    pub const PUBLISH: u8 = 1;
+    /// This one and the next are the forms without a caller.
+    pub const CLUSTER: u8 = 2;
+    pub const MEMBERSHIP: u8 = 4;
+    pub const LEASE_CHECKPOINT: u8 = 5;
+    pub const TICKET_LOGIN: u8 = 6;
+    pub const MOVE: u8 = 7;
+    pub const TIME: u8 = 8;
+    pub const BACKUP: u8 = 9;
+    pub const GUARDED: u8 = 30;
+    /// The other changes that have a caller. A tag after the caller tells them apart.
+    pub const BY_CALLER: u8 = 31;
+}
+
+/// The byte after the caller, in a change of the kind [`kind::BY_CALLER`]. A [`UserChange`] has no
+/// tag: its own first byte stands there, and is below all of these.
+mod tag {
+    pub const MEMBERSHIP: u8 = 13;
+    pub const CLUSTER: u8 = 14;
+    pub const SHARDS: u8 = 15;
+    pub const DECIDED: u8 = 16;
+    pub const VOTES: u8 = 17;
+    pub const COMPARED: u8 = 20;
+    pub const FURTHER_LEARNER: u8 = 21;
+}
 
 /// A change with its identity: `origin`, `boot` and `sequence`. The boots of a node are numbered on
 /// its disk, and sequence numbers grow within a boot.
@@ -40,7 +66,7 @@ pub struct Envelope {
     /// The origin does not wait for proposals of this boot below this sequence number any more: the
     /// session table may forget them.
     pub floor: u64,
-    /// The change.
+    /// What takes effect when the first copy of this envelope is applied.
     pub change: Change,
 }
 
@@ -138,7 +164,7 @@ impl Change {
         }
     }
 
-    /// The same, or the operation that repeats a change of another cluster.
+    /// As [`Change::operation`], or the operation that repeats a change of another cluster.
     #[doc(hidden)]
     pub fn own_or_mirrored_operation(&self) -> Option<&Operation> {
         if let Change::Move(change) = self { change.operation() } else { self.operation() }
@@ -193,72 +219,85 @@ impl Change {
         fn tagged(caller: &Caller, tag: u8, body: &impl Codec, out: &mut Vec<u8>) -> u8 {
             caller.encode(out);
             out.put_u8(tag);
-            plain(BY_CALLER, body, out)
+            plain(kind::BY_CALLER, body, out)
         }
+
         match self {
             Change::Store(operation) => {
                 operation.encode_into(out);
-                STORE
+                kind::STORE
             }
-            Change::Publish(attributes) => plain(1, attributes, out),
-            Change::Cluster(None, change) => plain(2, change, out),
-            Change::Membership(None, change) => plain(4, change, out),
-            Change::LeaseCheckpoint(leases) => plain(5, leases, out),
-            Change::TicketLogin(login) => plain(6, login, out),
-            Change::Move(change) => plain(7, change, out),
-            Change::Time(mark) => plain(8, mark, out),
-            Change::Backup(change) => plain(9, change, out),
+            Change::Publish(attributes) => plain(kind::PUBLISH, attributes, out),
+            Change::Cluster(None, change) => plain(kind::CLUSTER, change, out),
+            Change::Membership(None, change) => plain(kind::MEMBERSHIP, change, out),
+            Change::LeaseCheckpoint(leases) => plain(kind::LEASE_CHECKPOINT, leases, out),
+            Change::TicketLogin(login) => plain(kind::TICKET_LOGIN, login, out),
+            Change::Move(change) => plain(kind::MOVE, change, out),
+            Change::Time(mark) => plain(kind::TIME, mark, out),
+            Change::Backup(change) => plain(kind::BACKUP, change, out),
             Change::Guarded(caller, operation) => {
                 caller.encode(out);
                 operation.encode_into(out);
-                GUARDED
+                kind::GUARDED
             }
             Change::Users(caller, change) => {
                 caller.encode(out);
-                plain(BY_CALLER, change, out)
+                plain(kind::BY_CALLER, change, out)
             }
-            Change::Membership(Some(caller), change) => tagged(caller, 13, change, out),
-            Change::Cluster(Some(caller), change) => tagged(caller, 14, change, out),
-            Change::Shards(caller, change) => tagged(caller, 15, change, out),
-            Change::Decided(caller, decided) => tagged(caller, 16, decided, out),
-            Change::Votes(caller, change) => tagged(caller, 17, change, out),
-            Change::Compared { caller, at, sums } => tagged(caller, 20, &(*at, sums.clone()), out),
+            Change::Membership(Some(caller), change) => tagged(caller, tag::MEMBERSHIP, change, out),
+            Change::Cluster(Some(caller), change) => tagged(caller, tag::CLUSTER, change, out),
+            Change::Shards(caller, change) => tagged(caller, tag::SHARDS, change, out),
+            Change::Decided(caller, decided) => tagged(caller, tag::DECIDED, decided, out),
+            Change::Votes(caller, change) => tagged(caller, tag::VOTES, change, out),
+            Change::Compared { caller, at, sums } => tagged(caller, tag::COMPARED, &(*at, sums.clone()), out),
             Change::FurtherLearner { caller, change, learners_max } => {
-                tagged(caller, 21, &(*learners_max, change.clone()), out)
+                tagged(caller, tag::FURTHER_LEARNER, &(*learners_max, change.clone()), out)
             }
         }
     }
 
     fn decode(kind: u8, mut bytes: Bytes) -> Option<Change> {
         Some(match kind {
-            STORE => Change::Store(Operation::decode(bytes).ok()?),
-            1 => Change::Publish(Codec::from_bytes(bytes)?),
-            2 => Change::Cluster(None, Codec::from_bytes(bytes)?),
-            4 => Change::Membership(None, Codec::from_bytes(bytes)?),
-            5 => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
-            6 => Change::TicketLogin(Codec::from_bytes(bytes)?),
-            7 => Change::Move(Codec::from_bytes(bytes)?),
-            8 => Change::Time(Codec::from_bytes(bytes)?),
-            9 => Change::Backup(Codec::from_bytes(bytes)?),
-            GUARDED => Change::Guarded(decode(&mut bytes)?, Operation::decode(bytes).ok()?),
-            BY_CALLER => {
+            kind::STORE => Change::Store(Operation::decode(bytes).ok()?),
+            kind::PUBLISH => Change::Publish(Codec::from_bytes(bytes)?),
+            kind::CLUSTER => Change::Cluster(None, Codec::from_bytes(bytes)?),
+            kind::MEMBERSHIP => Change::Membership(None, Codec::from_bytes(bytes)?),
+            kind::LEASE_CHECKPOINT => Change::LeaseCheckpoint(Codec::from_bytes(bytes)?),
+            kind::TICKET_LOGIN => Change::TicketLogin(Codec::from_bytes(bytes)?),
+            kind::MOVE => Change::Move(Codec::from_bytes(bytes)?),
+            kind::TIME => Change::Time(Codec::from_bytes(bytes)?),
+            kind::BACKUP => Change::Backup(Codec::from_bytes(bytes)?),
+            kind::GUARDED => {
                 let caller = decode(&mut bytes)?;
-                let (tag, body) = (*bytes.first()?, bytes.slice(1..));
-                match tag {
-                    13 => Change::Membership(Some(caller), Codec::from_bytes(body)?),
-                    14 => Change::Cluster(Some(caller), Codec::from_bytes(body)?),
-                    15 => Change::Shards(caller, Codec::from_bytes(body)?),
-                    16 => Change::Decided(caller, Codec::from_bytes(body)?),
-                    17 => Change::Votes(caller, Codec::from_bytes(body)?),
-                    20 => Codec::from_bytes(body).map(|(at, sums)| Change::Compared { caller, at, sums })?,
-                    21 => {
-                        let (learners_max, change) = Codec::from_bytes(body)?;
-                        Change::FurtherLearner { caller, change, learners_max }
-                    }
-                    _ => Change::Users(caller, Codec::from_bytes(bytes)?),
-                }
+                Change::Guarded(caller, Operation::decode(bytes).ok()?)
+            }
+            kind::BY_CALLER => {
+                let caller = decode(&mut bytes)?;
+                Change::decode_tagged(caller, bytes)?
             }
             _ => return None,
+        })
+    }
+
+    /// Decodes the bytes after the caller, in a change of the kind [`kind::BY_CALLER`].
+    fn decode_tagged(caller: Caller, bytes: Bytes) -> Option<Change> {
+        let tag = *bytes.first()?;
+        let body = bytes.slice(1..);
+        Some(match tag {
+            tag::MEMBERSHIP => Change::Membership(Some(caller), Codec::from_bytes(body)?),
+            tag::CLUSTER => Change::Cluster(Some(caller), Codec::from_bytes(body)?),
+            tag::SHARDS => Change::Shards(caller, Codec::from_bytes(body)?),
+            tag::DECIDED => Change::Decided(caller, Codec::from_bytes(body)?),
+            tag::VOTES => Change::Votes(caller, Codec::from_bytes(body)?),
+            tag::COMPARED => {
+                let (at, sums) = Codec::from_bytes(body)?;
+                Change::Compared { caller, at, sums }
+            }
+            tag::FURTHER_LEARNER => {
+                let (learners_max, change) = Codec::from_bytes(body)?;
+                Change::FurtherLearner { caller, change, learners_max }
+            }
+            _ => Change::Users(caller, Codec::from_bytes(bytes)?),
         })
     }
 }
@@ -272,11 +311,14 @@ impl Envelope {
     /// The binary form, as it is in the log.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(HEADER_BYTES + 256);
-        out.extend([self.change.level().0, 0]);
+        out.put_u8(self.change.level().0);
+        // The kind is known only when the change is encoded.
+        out.put_u8(0);
         for number in [self.origin.0, self.boot, self.sequence, self.floor] {
             out.put_u64_le(number);
         }
-        out[1] = self.change.encode(&mut out);
+        let kind = self.change.encode(&mut out);
+        out[KIND_OFFSET] = kind;
         out.into()
     }
 
@@ -292,12 +334,13 @@ impl Envelope {
 
     /// Whether an encoded envelope has an operation on keys or leases.
     pub(crate) fn is_operation(bytes: &[u8]) -> bool {
-        matches!(bytes.get(1), Some(&(STORE | GUARDED)))
+        matches!(bytes.get(KIND_OFFSET), Some(&(kind::STORE | kind::GUARDED)))
     }
 
     /// Whether an encoded envelope has a put without a caller.
     pub(crate) fn is_put(bytes: &[u8]) -> bool {
-        bytes.get(1) == Some(&STORE) && bytes.get(HEADER_BYTES..).is_some_and(Operation::is_encoded_put)
+        bytes.get(KIND_OFFSET) == Some(&kind::STORE)
+            && bytes.get(HEADER_BYTES..).is_some_and(Operation::is_encoded_put)
     }
 
     /// The identity in an encoded envelope, without decoding the change.
@@ -305,8 +348,11 @@ impl Envelope {
         if bytes.len() < HEADER_BYTES {
             return None;
         }
-        bytes.advance(2);
-        Some((NodeId(bytes.get_u64_le()), bytes.get_u64_le(), bytes.get_u64_le()))
+        bytes.advance(NUMBERS_OFFSET);
+        let origin = NodeId(bytes.get_u64_le());
+        let boot = bytes.get_u64_le();
+        let sequence = bytes.get_u64_le();
+        Some((origin, boot, sequence))
     }
 
     /// Decodes an envelope; keys and values are slices of `bytes`. `None` for anything that
@@ -318,7 +364,10 @@ impl Envelope {
         let level = Level(bytes.get_u8());
         let kind = bytes.get_u8();
         let origin = NodeId(bytes.get_u64_le());
-        let [boot, sequence, floor] = [bytes.get_u64_le(), bytes.get_u64_le(), bytes.get_u64_le()];
+        let boot = bytes.get_u64_le();
+        let sequence = bytes.get_u64_le();
+        let floor = bytes.get_u64_le();
+
         let change = Change::decode(kind, bytes)?;
         (change.level() == level).then_some(Envelope { origin, boot, sequence, floor, change })
     }
