@@ -11,7 +11,7 @@ pub const CLIENT_URLS_MAX: usize = urls::MAX;
 /// The attributes that a member publishes when it starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Attributes {
-    /// The member.
+    /// The member that publishes them.
     pub member: NodeId,
     /// Identifies its data directory, to notice a member that was started on another one.
     pub home: u64,

@@ -37,12 +37,12 @@ pub enum AlarmKind {
     Corrupt,
 }
 
-/// An alarm.
+/// A condition of one member that restricts the cluster until it is lowered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm {
     /// The member that it concerns; 0 if that is unknown.
     pub member: NodeId,
-    /// The kind.
+    /// What is wrong with that member.
     pub kind: AlarmKind,
 }
 
@@ -110,15 +110,20 @@ impl ClusterState {
         now: impl FnOnce() -> Comparison,
     ) {
         match change {
-            MemberChange::Raise(alarm) if self.alarms.len() < ALARMS_MAX => drop(self.alarms.insert(alarm)),
-            MemberChange::Raise(_) => {}
-            MemberChange::Lower(alarm) => drop(self.alarms.remove(&alarm)),
+            MemberChange::Raise(alarm) => {
+                if self.alarms.len() < ALARMS_MAX {
+                    self.alarms.insert(alarm);
+                }
+            }
+            MemberChange::Lower(alarm) => {
+                self.alarms.remove(&alarm);
+            }
             MemberChange::Compare => self.comparison = Some(now()),
             MemberChange::Compared { at, hash } => {
-                let Some(comparison) = self.comparison.as_mut().filter(|comparison| comparison.at == at)
-                else {
+                let Some(comparison) = &mut self.comparison else { return };
+                if comparison.at != at {
                     return;
-                };
+                }
                 comparison.hashes.insert(origin, hash);
                 let wrong = different(&comparison.hashes, voters);
                 self.raise_corrupt(wrong);
@@ -138,8 +143,11 @@ pub(crate) fn different(hashes: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId
     for hash in voters.iter().filter_map(|voter| hashes.get(voter)) {
         *votes.entry(*hash).or_default() += 1;
     }
-    let right = votes.iter().find(|(_, votes)| **votes * 2 > voters.len()).map(|(hash, _)| *hash);
-    let undecided = right.is_none() && votes.values().sum::<usize>() == voters.len();
-    let wrong = hashes.iter().filter(move |(_, hash)| right.is_some_and(|right| right != **hash));
-    wrong.map(|(member, _)| *member).chain(undecided.then_some(NodeId(0))).collect()
+
+    let majority = votes.iter().find(|(_, votes)| **votes * 2 > voters.len());
+    if let Some((right, _)) = majority {
+        return hashes.iter().filter(|(_, hash)| *hash != right).map(|(member, _)| *member).collect();
+    }
+    let have_all_answered = votes.values().sum::<usize>() == voters.len();
+    if have_all_answered { vec![NodeId(0)] } else { Vec::new() }
 }

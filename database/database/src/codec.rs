@@ -34,7 +34,8 @@ pub trait Codec: Sized {
 
     /// Decodes a value that takes all of `bytes`.
     fn from_bytes(mut bytes: Bytes) -> Option<Self> {
-        Self::decode(&mut bytes).filter(|_| bytes.is_empty())
+        let value = Self::decode(&mut bytes)?;
+        bytes.is_empty().then_some(value)
     }
 }
 
@@ -133,7 +134,11 @@ forms! {
     for i64: |number, out| out.put_i64_le(*number), |bytes| bytes.try_get_i64_le().ok();
     for bool:
         |flag, out| out.put_u8(u8::from(*flag)),
-        |bytes| [false, true].get(usize::from(u8::decode(bytes)?)).copied();
+        |bytes| match u8::decode(bytes)? {
+            0 => Some(false),
+            1 => Some(true),
+            _ => None,
+        };
     for Duration:
         |time, out| out.put_u64_le(time.as_nanos() as u64),
         |bytes| decode(bytes).map(Duration::from_nanos);
@@ -146,19 +151,32 @@ forms! {
         |bytes| take_slice(bytes).map(|slice| Bytes::copy_from_slice(&slice));
 
     <A, B> for (A, B):
-        |(first, second), out| { first.encode(out); second.encode(out) },
+        |(first, second), out| {
+            first.encode(out);
+            second.encode(out)
+        },
         |bytes| Some((decode(bytes)?, decode(bytes)?));
     <A, B, C> for (A, B, C):
-        |(first, second, third), out| { first.encode(out); second.encode(out); third.encode(out) },
+        |(first, second, third), out| {
+            first.encode(out);
+            second.encode(out);
+            third.encode(out)
+        },
         |bytes| Some((decode(bytes)?, decode(bytes)?, decode(bytes)?));
     <T> for Option<T>:
-        |option, out| { option.is_some().encode(out); present::encode(option, out) },
+        |option, out| {
+            option.is_some().encode(out);
+            present::encode(option, out)
+        },
         |bytes| if decode(bytes)? { present::decode(bytes) } else { Some(None) };
     <T> for Box<T>: |value, out| T::encode(value, out), |bytes| decode(bytes).map(Box::new);
     <T> for Vec<T>: |list, out| put_all(list.iter(), out, T::encode), |bytes| take_all(bytes);
     <T: Ord> for BTreeSet<T>: |set, out| put_all(set.iter(), out, T::encode), |bytes| take_all(bytes);
     <K: Ord, V> for BTreeMap<K, V>:
-        |map, out| put_all(map.iter(), out, |(key, value), out| { key.encode(out); value.encode(out) }),
+        |map, out| put_all(map.iter(), out, |(key, value), out| {
+            key.encode(out);
+            value.encode(out)
+        }),
         |bytes| take_all(bytes);
 
     for CopyCursor:
@@ -194,12 +212,15 @@ record!(raft::SnapshotMeta { index, term, configuration });
 /// Appends the number of items, and each of them.
 pub(crate) fn put_all<I: ExactSizeIterator, O: BufMut>(items: I, out: &mut O, put: impl Fn(I::Item, &mut O)) {
     out.put_u32_le(items.len() as u32);
-    items.for_each(|item| put(item, out));
+    for item in items {
+        put(item, out);
+    }
 }
 
 /// The collection grows with the items that are there, whatever number the bytes claim.
 fn take_all<T: Codec, C: FromIterator<T>>(bytes: &mut Bytes) -> Option<C> {
-    (0..u32::decode(bytes)?).map(|_| decode(bytes)).collect()
+    let count = u32::decode(bytes)?;
+    (0..count).map(|_| decode(bytes)).collect()
 }
 
 fn put_slice(slice: &[u8], out: &mut impl BufMut) {
@@ -209,7 +230,12 @@ fn put_slice(slice: &[u8], out: &mut impl BufMut) {
 
 pub(crate) fn take_slice(bytes: &mut Bytes) -> Option<Bytes> {
     let length = u32::decode(bytes)? as usize;
-    (length <= bytes.len()).then(|| bytes.split_to(length))
+    take_bytes(bytes, length)
+}
+
+/// Takes so many bytes from the front, if there are as many.
+fn take_bytes(bytes: &mut Bytes, length: usize) -> Option<Bytes> {
+    if length <= bytes.len() { Some(bytes.split_to(length)) } else { None }
 }
 
 /// A field without bytes. It has its default after decoding.
@@ -251,7 +277,9 @@ pub(crate) mod present {
     use super::*;
 
     pub fn encode(option: &Option<impl Codec>, out: &mut impl BufMut) {
-        option.iter().for_each(|value| value.encode(out));
+        if let Some(value) = option {
+            value.encode(out);
+        }
     }
 
     pub fn decode<T: Codec>(bytes: &mut Bytes) -> Option<Option<T>> {
@@ -272,7 +300,8 @@ pub(crate) mod short_text {
 
     pub fn decode(bytes: &mut Bytes) -> Option<String> {
         let length = usize::from(bytes.try_get_u16_le().ok()?);
-        String::from_utf8((length <= bytes.len()).then(|| bytes.split_to(length))?.to_vec()).ok()
+        let text = take_bytes(bytes, length)?;
+        String::from_utf8(text.to_vec()).ok()
     }
 }
 
@@ -284,7 +313,9 @@ pub(crate) mod urls {
 
     pub fn encode(urls: &[String], out: &mut impl BufMut) {
         out.put_u16_le(urls.len().min(MAX) as u16);
-        urls.iter().take(MAX).for_each(|url| short_text::encode(url, out));
+        for url in urls.iter().take(MAX) {
+            short_text::encode(url, out);
+        }
     }
 
     pub fn decode(bytes: &mut Bytes) -> Option<Vec<String>> {
@@ -293,14 +324,17 @@ pub(crate) mod urls {
     }
 }
 
-/// A list of up to 65,536 envelopes, which are decoded as slices of the input.
+/// A list of envelopes, which are decoded as slices of the input.
 pub(crate) mod envelopes {
     use super::*;
 
     pub(crate) use super::encode;
 
+    /// A longer list is not decoded.
+    const MAX: u32 = 1 << 16;
+
     pub fn decode(bytes: &mut Bytes) -> Option<Vec<Bytes>> {
-        let count = u32::decode(bytes).filter(|count| *count <= 1 << 16)?;
+        let count = u32::decode(bytes).filter(|count| *count <= MAX)?;
         (0..count).map(|_| take_slice(bytes)).collect()
     }
 }

@@ -45,7 +45,7 @@ pub struct Decided {
     pub is_outdated: bool,
     /// The course of the operation.
     pub decision: Decision,
-    /// The operation.
+    /// The client's operation, with all its branches.
     pub operation: Operation,
 }
 
@@ -75,17 +75,18 @@ impl Decided {
         operation: &Operation,
         decision: Option<&Decision>,
     ) -> bool {
-        let path = decision.map(|decision| &decision.path[..]);
         if let Operation::LeaseRevoke { id } = operation {
             return self.leases.contains(id);
         }
+
         // A key that the same user has attached is one that this user may write.
         let is_stranger = self.may_use_leases.is_some() && !caller.is_same_user(writer);
         let used = if is_stranger { leases_of(&self.operation) } else { BTreeSet::new() };
+        let path = decision.map(|decision| &decision.path[..]);
         operation.steps(path).iter().filter(|step| step.writes()).any(|step| {
+            let attaches_key = matches!(step, Step::Put(put) if used.contains(&put.lease));
             let span = step.span();
-            matches!(step, Step::Put(put) if used.contains(&put.lease))
-                || self.keys.iter().any(|read| read.span().overlaps(&span))
+            attaches_key || self.keys.iter().any(|read| read.span().overlaps(&span))
         })
     }
 }

@@ -48,6 +48,7 @@ const CHECKPOINT_PAUSE: Duration = Duration::from_millis(100);
 /// Leases of one cluster, with deadlines while this node leads.
 #[derive(Clone, Debug, Default)]
 pub struct Lessor {
+    /// The full time to live of each lease that exists.
     granted: BTreeMap<LeaseId, Duration>,
     /// The time that remained at the last checkpoint of leases that were not renewed since.
     recorded: BTreeMap<LeaseId, Duration>,
@@ -59,11 +60,17 @@ pub struct Lessor {
     checkpoint_every: Option<Duration>,
     /// No lease is due for a checkpoint before this time.
     checkpoints_pause: Mono,
-    /// Leases with a checkpoint that this leader has proposed since their last renewal, and whether
-    /// it has proposed the renewal too.
-    proposed: BTreeMap<LeaseId, bool>,
+    /// Leases with a checkpoint, and the last record that this leader has proposed for each.
+    proposed: BTreeMap<LeaseId, Proposed>,
     /// Leases that were renewed after a checkpoint, until the log has that renewal.
     unrecorded: BTreeSet<LeaseId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Proposed {
+    Checkpoint,
+    /// The renewal after a checkpoint.
+    Renewal,
 }
 
 /// Times of leases, by lease and in order.
@@ -91,8 +98,11 @@ impl Deadlines {
         self.order.first().map(|(time, _)| *time)
     }
 
+    /// The lease with the earliest time, if that has come.
     fn pop(&mut self, now: Mono) -> Option<LeaseId> {
-        self.next().filter(|time| *time <= now)?;
+        if self.next()? > now {
+            return None;
+        }
         self.order.pop_first().map(|(_, id)| id)
     }
 }
@@ -165,9 +175,15 @@ impl Lessor {
     /// each lease. Leases that had expired before, or are being revoked, stay expired.
     pub(crate) fn postpone(&mut self, by: Duration, now: Mono) {
         let Deadlines { times, order } = &self.deadlines;
-        let running = times.iter().filter(|(id, ends)| **ends + by > now && order.contains(&(**ends, **id)));
-        let remaining = |(id, ends): (&LeaseId, &Mono)| (*id, (*ends + by).since(now).min(self.granted[id]));
-        for (id, remaining) in running.map(remaining).collect::<Vec<_>>() {
+        let mut running = Vec::new();
+        for (&id, &ends) in times {
+            let is_being_revoked = !order.contains(&(ends, id));
+            if ends + by > now && !is_being_revoked {
+                let remaining = (ends + by).since(now).min(self.granted[&id]);
+                running.push((id, remaining));
+            }
+        }
+        for (id, remaining) in running {
             self.deadlines.set(id, now + remaining);
         }
     }
@@ -270,12 +286,13 @@ impl Lessor {
         if ids.len() == limit {
             self.checkpoints_pause = now + CHECKPOINT_PAUSE;
         }
+
         let mut due = Vec::new();
         for id in ids {
             let Some(LeaseTime { remaining, .. }) = self.time(id, now) else { continue };
             self.schedule_checkpoint(id, remaining, now);
             // Its renewal is on the way to the log, and no checkpoint may follow it.
-            if self.proposed.get(&id) != Some(&true) {
+            if self.proposed.get(&id) != Some(&Proposed::Renewal) {
                 due.push((id, remaining));
             }
         }
@@ -284,7 +301,7 @@ impl Lessor {
 
     /// Notes that a checkpoint of this lease is proposed.
     pub fn propose_checkpoint(&mut self, id: LeaseId) {
-        self.proposed.insert(id, false);
+        self.proposed.insert(id, Proposed::Checkpoint);
     }
 
     /// Whether the next leader may assume that less than the lease's full time remains.
@@ -294,10 +311,11 @@ impl Lessor {
 
     /// Notes that the renewal of a lease with a checkpoint is proposed. False if it was before.
     pub fn propose_renewal(&mut self, id: LeaseId) -> bool {
-        self.proposed.insert(id, true) != Some(true)
+        let before = self.proposed.insert(id, Proposed::Renewal);
+        before != Some(Proposed::Renewal)
     }
 
-    /// Number of leases.
+    /// The number of leases, with the expired ones that the log has yet to revoke.
     pub fn len(&self) -> usize {
         self.granted.len()
     }

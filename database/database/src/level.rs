@@ -90,12 +90,11 @@ impl Level {
     /// Older programs read a list with several learners, and carry the other records along unread.
     /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
-        if matches!(self, Level::LEARNERS | Level::TICKETS | Level::TIMES | Level::INTENTS | Level::WITNESSES)
-        {
-            Level::FIRST
-        } else {
-            self
-        }
+        let leaves_nothing = matches!(
+            self,
+            Level::LEARNERS | Level::TICKETS | Level::TIMES | Level::INTENTS | Level::WITNESSES
+        );
+        if leaves_nothing { Level::FIRST } else { self }
     }
 }
 
@@ -135,8 +134,16 @@ pub(crate) fn exit_with(sentence: String) -> ! {
 pub(crate) struct PeerLevels {
     levels: BTreeMap<NodeId, Level>,
     connected: BTreeSet<NodeId>,
-    /// The peers that have not answered, with the time of the last request and the wait after it.
-    asked: BTreeMap<NodeId, (Mono, Duration)>,
+    /// The connected peers that have not answered.
+    asked: BTreeMap<NodeId, Question>,
+}
+
+/// The last request for a peer's level.
+#[derive(Clone, Copy, Debug)]
+struct Question {
+    asked_at: Mono,
+    /// The time after which it is repeated.
+    wait: Duration,
 }
 
 /// The first wait for a peer's level. It doubles, because the first program never answers.
@@ -148,14 +155,16 @@ impl PeerLevels {
     pub fn connect(&mut self, peer: NodeId, now: Mono) {
         self.levels.remove(&peer);
         self.connected.insert(peer);
-        self.asked.insert(peer, (now, ASK_AGAIN_AFTER));
+        self.asked.insert(peer, Question { asked_at: now, wait: ASK_AGAIN_AFTER });
     }
 
     /// A peer that is to be asked for its level again now. It need not have been heard: two
     /// followers may exchange no other message until one needs the other for a repair.
     pub fn next_to_ask(&mut self, now: Mono) -> Option<NodeId> {
-        let (peer, asked) = self.asked.iter_mut().find(|(_, (at, wait))| now.since(*at) >= *wait)?;
-        *asked = (now, asked.1 * 2);
+        let is_due = |question: &Question| now.since(question.asked_at) >= question.wait;
+        let (peer, question) = self.asked.iter_mut().find(|(_, question)| is_due(question))?;
+        question.asked_at = now;
+        question.wait *= 2;
         Some(*peer)
     }
 

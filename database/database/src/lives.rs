@@ -96,10 +96,12 @@ pub struct Lives {
 /// The facts that a member shows to one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
+    /// The member as it is now, and its lives as in [`Lives::own`].
     present: Sighting,
     own: Vec<(Life, u64)>,
     /// The id that the peer's directory must have.
     peer_directory: Option<u64>,
+    /// The member's last sighting of the peer.
     peer: Option<Sighting>,
 }
 
@@ -207,9 +209,12 @@ impl Credentials {
     /// itself can check that: at the witness, news of its progress may overtake its credentials.
     pub(crate) fn check_own(&self, witness: &Credentials) -> Result<(), Mismatch> {
         self.check(witness)?;
-        let is_ahead =
-            |seen: &Sighting| seen.life == self.present.life && seen.records > self.present.records;
-        witness.peer.filter(is_ahead).map_or(Ok(()), |seen| Err(Mismatch::OlderCopy(seen)))
+        match witness.peer {
+            Some(seen) if seen.life == self.present.life && seen.records > self.present.records => {
+                Err(Mismatch::OlderCopy(seen))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks that this member has all that the `witness` has seen of it.
@@ -226,22 +231,38 @@ impl Credentials {
     }
 }
 
+/// The flags for the options of [`Credentials`].
+const HAS_PEER_DIRECTORY: u8 = 1;
+const HAS_PEER: u8 = 2;
+
 /// One byte has the flags of both options, and their values are always there.
 impl Codec for Credentials {
     fn encode(&self, out: &mut impl BufMut) {
         self.present.encode(out);
         self.own.encode(out);
-        out.put_u8(u8::from(self.peer_directory.is_some()) | u8::from(self.peer.is_some()) << 1);
-        (self.peer_directory.unwrap_or_default(), self.peer.unwrap_or_default()).encode(out);
+
+        let mut flags = 0;
+        if self.peer_directory.is_some() {
+            flags |= HAS_PEER_DIRECTORY;
+        }
+        if self.peer.is_some() {
+            flags |= HAS_PEER;
+        }
+        out.put_u8(flags);
+        self.peer_directory.unwrap_or_default().encode(out);
+        self.peer.unwrap_or_default().encode(out);
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Credentials> {
-        let (present, own, given): (_, _, u8) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
+        let present = decode(bytes)?;
+        let own = decode(bytes)?;
+        let flags: u8 = decode(bytes)?;
+
         // An absent field takes its room too.
         let peer_directory = decode(bytes)?;
         let peer = decode(bytes)?;
-        let peer_directory = (given & 1 != 0).then_some(peer_directory);
-        let peer = (given & 2 != 0).then_some(peer);
+        let peer_directory = (flags & HAS_PEER_DIRECTORY != 0).then_some(peer_directory);
+        let peer = (flags & HAS_PEER != 0).then_some(peer);
         Some(Credentials { present, own, peer_directory, peer })
     }
 }

@@ -55,7 +55,7 @@ pub struct ListedMember {
 pub struct MemberList {
     /// The entry that made it so.
     pub version: Index,
-    /// The members.
+    /// All present members: voters, learners and observers.
     pub members: BTreeMap<NodeId, ListedMember>,
     /// The ids of all members that were removed.
     pub removed: BTreeSet<NodeId>,
@@ -73,7 +73,7 @@ pub struct MembershipChange {
     pub founders: BTreeMap<NodeId, ListedMember>,
     /// The leader's observations. The proposer leaves them empty.
     pub observed: Observed,
-    /// The action.
+    /// What happens to the list, unless it is refused.
     pub action: MembershipAction,
 }
 
@@ -134,7 +134,10 @@ impl Codec for MemberList {
     }
 
     fn decode(bytes: &mut Bytes) -> Option<MemberList> {
-        let ((version, members), (removed, lost)) = decode(bytes)?;
+        let version = decode(bytes)?;
+        let members = decode(bytes)?;
+        let removed = decode(bytes)?;
+        let lost = decode(bytes)?;
         let observers = if bytes.is_empty() { BTreeSet::new() } else { decode(bytes)? };
         Some(MemberList { version, members, removed, lost, observers })
     }
@@ -199,9 +202,12 @@ impl MemberList {
         let observes =
             level >= Level::OBSERVERS && (list.voters().count() >= VOTERS_MAX || !list.observers.is_empty());
         list.check(&action, &observed, observes, learners_max, has_started)?;
+
         match action {
             MembershipAction::Add(id, member) => {
-                list.observers.extend((observes && !member.is_learner).then_some(id));
+                if observes && !member.is_learner {
+                    list.observers.insert(id);
+                }
                 list.members.insert(id, member);
             }
             MembershipAction::Remove(id) => {
@@ -213,7 +219,9 @@ impl MemberList {
                 list.members.entry(id).and_modify(|member| member.peer_urls = peer_urls);
             }
             MembershipAction::Promote(id) => {
-                list.observers.extend(observes.then_some(id));
+                if observes {
+                    list.observers.insert(id);
+                }
                 list.members.entry(id).and_modify(|member| member.is_learner = false);
             }
             MembershipAction::Retain(id) => {
@@ -246,11 +254,14 @@ impl MemberList {
         let require = |condition, refusal| if condition { Ok(()) } else { Err(refusal) };
         match action {
             MembershipAction::Add(id, member) => {
-                let (voters_then, started_now) = (voters().count() + 1, voters().filter(started).count());
+                let voters_then = voters().count() + 1;
+                let started_now = voters().filter(started).count();
                 // A second member may join one that was restored alone.
-                let has_majority = started_now > voters_then / 2 || (started_now, voters_then) == (1, 2);
+                let is_second = started_now == 1 && voters_then == 2;
+                let has_majority = started_now > voters_then / 2 || is_second;
                 require(observes || member.is_learner || has_majority, MembershipRefusal::TooFewStarted)?;
                 require(observes || voters().all(|id| in_touch(&id)), MembershipRefusal::Unhealthy)?;
+
                 let is_known = self.members.contains_key(id) || self.is_former(*id);
                 require(!is_known, MembershipRefusal::IdExists)?;
                 self.check_urls(*id, &member.peer_urls)?;
@@ -265,8 +276,10 @@ impl MemberList {
                 let left = || voters().filter(|voter| voter != id);
                 let keeps_started = left().filter(started).count() > left().count() / 2;
                 require(keeps_started, MembershipRefusal::TooFewStarted)?;
+
                 // The removal of a member that is down cannot cost a majority.
-                let (all, active) = (voters().count(), voters().filter(in_touch).count());
+                let all = voters().count();
+                let active = voters().filter(in_touch).count();
                 let keeps_majority = !in_touch(id) || active > 1 + all.saturating_sub(1) / 2;
                 require(keeps_majority, MembershipRefusal::Unhealthy)?;
                 known(id).map(drop)
@@ -278,8 +291,8 @@ impl MemberList {
             MembershipAction::Promote(id) => {
                 require(known(id)?.is_learner, MembershipRefusal::NotLearner)?;
                 require(observed.in_sync.contains(id), MembershipRefusal::LearnerNotReady)?;
-                let (voters_then, started_then) =
-                    (voters().count() + 1, voters().filter(started).count() + 1);
+                let voters_then = voters().count() + 1;
+                let started_then = voters().filter(started).count() + 1;
                 require(observes || started_then > voters_then / 2, MembershipRefusal::TooFewStarted)
             }
             MembershipAction::Retain(id) => known(id).map(drop),

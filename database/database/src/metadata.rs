@@ -63,7 +63,9 @@ pub fn members_of<S: Reader>(view: &View<S>) -> Result<Vec<Attributes>, StoreErr
 pub(crate) fn encode_point(point: &SnapshotMeta, level: Level) -> Bytes {
     let mut out = Vec::with_capacity(128);
     point.encode(&mut out);
-    out.extend((level > Level::FIRST).then_some(level.0));
+    if level > Level::FIRST {
+        out.push(level.0);
+    }
     out.into()
 }
 

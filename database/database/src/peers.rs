@@ -61,9 +61,13 @@ impl Codec for Roster {
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Roster> {
-        let (version, count): (_, u32) = decode(bytes)?;
-        let members =
-            (0..count).map(|_| Some((decode(bytes)?, urls::decode(bytes)?))).collect::<Option<_>>()?;
+        let version = decode(bytes)?;
+        let count: u32 = decode(bytes)?;
+        let mut members = BTreeMap::new();
+        for _ in 0..count {
+            let id = decode(bytes)?;
+            members.insert(id, urls::decode(bytes)?);
+        }
         Some(Roster { version, members, lost: decode(bytes)? })
     }
 }
@@ -89,11 +93,13 @@ impl Peers {
             Write::Raft(raft::Write::Append(entries)) => Some(entries),
             _ => None,
         });
-        let (mut added, mut configured) = (BTreeSet::new(), BTreeSet::new());
+        let mut added = BTreeSet::new();
+        let mut configured = BTreeSet::new();
         for entry in entries.flatten() {
             if let raft::Payload::Configuration(configuration) = &entry.payload {
                 configured.extend(configuration.members());
             }
+
             let command = command_of(entry).filter(|bytes| !Envelope::is_operation(bytes));
             let Some(Envelope { change, .. }) = command.cloned().and_then(Envelope::decode) else { continue };
             if let Change::Publish(attributes) = &change {
@@ -109,6 +115,7 @@ impl Peers {
             };
             self.logged.insert(id, (entry.index, urls.clone()));
         }
+
         // An addition that was refused is in the log, too, but led to no configuration.
         self.logged.retain(|id, _| !added.contains(id) || configured.contains(id));
     }

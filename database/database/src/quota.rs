@@ -134,6 +134,7 @@ impl Quota {
         if full.is_some_and(|full| full.disk.is_full()) {
             return now.disk.has_room_again();
         }
+
         let is_well_below = |bytes: u64| now.bytes < bytes / 100 * ROOM_PERCENT;
         let has_shrunk = |full: Usage| !now.is_counting && is_well_below(full.bytes);
         let has_changed = |full: Usage| now.compacted != full.compacted || has_shrunk(full);
@@ -144,9 +145,8 @@ impl Quota {
     /// before each compaction. If it were refused, Kubernetes would never make room again.
     pub fn exempts(self, operation: &Operation, used_bytes: u64) -> bool {
         let Operation::Txn(txn) = operation else { return false };
-        let ([RequestOp::Put(put)], [RequestOp::Range(_)]) = (&txn.success[..], &txn.failure[..]) else {
-            return false;
-        };
+        let [RequestOp::Put(put)] = &txn.success[..] else { return false };
+        let [RequestOp::Range(_)] = &txn.failure[..] else { return false };
         put.key == COMPACTION_KEY
             && put.value.len() <= COMPACTION_VALUE_BYTES_MAX
             && !put.ignore_value

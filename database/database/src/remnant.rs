@@ -40,16 +40,18 @@ impl Remnant {
 
     /// The next entries that a member needs whose log is committed up to `commit`.
     pub(crate) fn missing(&self, commit: Index) -> MissingEntries {
-        let (known, end) =
-            self.tail.first().map_or((self.last, self.last.index.next()), |it| (it.id(), it.index));
-        MissingEntries { known, from: commit.max(Index(1)), end }
+        let from = commit.max(Index(1));
+        match self.tail.first() {
+            Some(first) => MissingEntries { known: first.id(), from, end: first.index },
+            None => MissingEntries { known: self.last, from, end: self.last.index.next() },
+        }
     }
 
     /// Takes the answer to a request. Returns whether it was of use.
     pub(crate) fn take(&mut self, asked: MissingEntries, mut entries: Vec<Entry>) -> bool {
         let MissingEntries { known, end, .. } = self.missing(asked.from);
-        let is_next = (asked.known, asked.end) == (known, end)
-            && entries.last().is_some_and(|last| last.index.next() == end);
+        let is_current = asked.known == known && asked.end == end;
+        let is_next = is_current && entries.last().is_some_and(|last| last.index.next() == end);
         if is_next {
             entries.append(&mut self.tail);
             self.tail = entries;
@@ -61,23 +63,39 @@ impl Remnant {
 impl MissingEntries {
     /// The last of them, as far as a member's log or its remnant has them, within `bytes_max`.
     pub fn answer(&self, log: &Log, remnant: Option<&Remnant>, bytes_max: usize) -> Vec<Entry> {
-        let of_run = |run: &Vec<Entry>| {
-            let at = |index| run.binary_search_by_key(&index, |entry| entry.index).ok();
-            self.find(|index| at(index).map(|at| &run[at]), bytes_max)
-        };
-        let runs = remnant.into_iter().flat_map(|remnant| remnant.runs.iter().chain([&remnant.tail]));
-        let mut found = [self.find(|index| log.entry(index), bytes_max)].into_iter().chain(runs.map(of_run));
-        found.find(|entries| !entries.is_empty()).unwrap_or_default()
+        let in_log = self.find(|index| log.entry(index), bytes_max);
+        if !in_log.is_empty() {
+            return in_log;
+        }
+
+        let Some(remnant) = remnant else { return Vec::new() };
+        for run in remnant.runs.iter().chain([&remnant.tail]) {
+            let entry_at = |index| {
+                let place = run.binary_search_by_key(&index, |entry| entry.index).ok()?;
+                Some(&run[place])
+            };
+            let in_run = self.find(entry_at, bytes_max);
+            if !in_run.is_empty() {
+                return in_run;
+            }
+        }
+        Vec::new()
     }
 
+    /// The last of them that one log has, whose entries `entry` looks up.
     fn find<'e>(&self, entry: impl Fn(Index) -> Option<&'e Entry>, bytes_max: usize) -> Vec<Entry> {
         // Two entries of one term are of one leader, and so of one log.
         let has_term = |index| entry(index).is_some_and(|entry| entry.term == self.known.term);
         let is_related = has_term(self.known.index) || has_term(Index(self.end.0.saturating_sub(1)));
-        let (mut bytes, mut entries) = (0, Vec::new());
+        if !is_related {
+            return Vec::new();
+        }
+
+        let mut bytes = 0;
+        let mut entries = Vec::new();
         for entry in (self.from.0..self.end.0).rev().map_while(|index| entry(Index(index))) {
             bytes += entry.bytes();
-            if !is_related || (bytes > bytes_max && !entries.is_empty()) {
+            if bytes > bytes_max && !entries.is_empty() {
                 break;
             }
             entries.push(entry.clone());

@@ -37,12 +37,18 @@ record!(Sessions { sessions });
 /// The number of applied changes has 64 bits.
 impl Codec for Session {
     fn encode(&self, out: &mut impl BufMut) {
-        let head = [self.boot, self.floor, self.applied.len() as u64];
-        head.iter().chain(&self.applied).for_each(|number| out.put_u64_le(*number));
+        out.put_u64_le(self.boot);
+        out.put_u64_le(self.floor);
+        out.put_u64_le(self.applied.len() as u64);
+        for sequence in &self.applied {
+            out.put_u64_le(*sequence);
+        }
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Session> {
-        let (boot, floor, count): (_, _, u64) = (decode(bytes)?, decode(bytes)?, decode(bytes)?);
+        let boot = decode(bytes)?;
+        let floor = decode(bytes)?;
+        let count: u64 = decode(bytes)?;
         let applied: VecDeque<u64> = (0..count).map(|_| decode(bytes)).collect::<Option<_>>()?;
         applied.iter().is_sorted_by(|one, next| one < next).then_some(Session { boot, floor, applied })
     }
@@ -75,6 +81,7 @@ impl Sessions {
         if envelope.boot > session.boot {
             *session = Session { boot: envelope.boot, floor: 0, applied: VecDeque::new() };
         }
+
         let Some(place) = session.place_of(envelope.sequence) else { return false };
         session.applied.insert(place, envelope.sequence);
         if envelope.floor > session.floor {
@@ -109,6 +116,7 @@ impl Sessions {
 
     /// The binary form, as it is in the store.
     pub fn encode(&self) -> Bytes {
+        // A session has its node, its boot, its floor and a count before its sequence numbers.
         let numbers: usize = self.sessions.values().map(|session| 4 + session.applied.len()).sum();
         let mut out = Vec::with_capacity((numbers + 1) * size_of::<u64>());
         Codec::encode(self, &mut out);

@@ -223,15 +223,24 @@ impl Codec for Event {
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Self> {
-        let sliced = |bytes: &mut Bytes| {
-            let (key, value) = (take_slice(bytes)?, take_slice(bytes)?);
-            let ((create_revision, mod_revision), (version, lease)) = decode(bytes)?;
-            Some(KeyValue { key, value, create_revision, mod_revision, version, lease })
-        };
-        let (kind, kv) = (decode(bytes)?, sliced(bytes)?);
-        let prev_kv = if decode(bytes)? { Some(sliced(bytes)?) } else { None };
+        let kind = decode(bytes)?;
+        let kv = decode_sliced(bytes)?;
+        let has_prev_kv = decode(bytes)?;
+        let prev_kv = if has_prev_kv { Some(decode_sliced(bytes)?) } else { None };
         Some(Event { kind, kv, prev_kv }.detached())
     }
+}
+
+/// Decodes a version whose key and value are slices of the input.
+fn decode_sliced(bytes: &mut Bytes) -> Option<KeyValue> {
+    Some(KeyValue {
+        key: take_slice(bytes)?,
+        value: take_slice(bytes)?,
+        create_revision: decode(bytes)?,
+        mod_revision: decode(bytes)?,
+        version: decode(bytes)?,
+        lease: decode(bytes)?,
+    })
 }
 
 impl ShardMessage {
@@ -275,7 +284,9 @@ impl ShardMessages {
 
     /// Whether they are sent even when no client asks for anything.
     pub(crate) fn are_routine(&self) -> bool {
-        !self.decode().any(|it| matches!(it, ShardMessage::Request { .. } | ShardMessage::Response { .. }))
+        let is_call =
+            |message| matches!(message, ShardMessage::Request { .. } | ShardMessage::Response { .. });
+        !self.decode().any(is_call)
     }
 }
 
@@ -295,7 +306,7 @@ impl fmt::Debug for ShardMessages {
 }
 
 impl Request {
-    /// The same request, with bounds that are at most one byte longer than a key can be. A client's
+    /// This request with bounds that are at most one byte longer than a key can be. A client's
     /// range may have bounds that no frame holds, but their further bytes decide about no key.
     pub fn with_short_bounds(mut self) -> Request {
         let short = |span: &Span| span.shortened(KEY_BYTES_MAX);

@@ -81,9 +81,12 @@ impl VoteChange {
             VoteChange::Limit { founders, voters: kept } => {
                 let mut list = list.cloned().unwrap_or_else(|| MemberList::founded(founders));
                 let voters: BTreeSet<NodeId> = list.voters().collect();
-                list.observers.extend(voters.difference(&kept));
                 let fits = voters.len() > VOTERS_MAX && kept.len() == VOTERS_MAX && kept.is_subset(&voters);
-                fits.then_some(list)?
+                if !fits {
+                    return None;
+                }
+                list.observers.extend(voters.difference(&kept));
+                list
             }
             VoteChange::Move { version, from, to } => {
                 let mut list = list.filter(|list| list.version == version)?.clone();
@@ -92,9 +95,17 @@ impl VoteChange {
                     Some(from) => voters > 1 && list.voters().any(|voter| voter == from),
                     None => voters < VOTERS_MAX,
                 };
-                let is_observer = to.is_none_or(|to| list.observers.remove(&to));
-                list.observers.extend(from);
-                (has_vote && is_observer).then_some(list)?
+                let is_observer = to.is_none_or(|to| list.observers.contains(&to));
+                if !has_vote || !is_observer {
+                    return None;
+                }
+                if let Some(to) = to {
+                    list.observers.remove(&to);
+                }
+                if let Some(from) = from {
+                    list.observers.insert(from);
+                }
+                list
             }
         };
         list.version = index;

@@ -115,7 +115,8 @@ impl Node {
 
 impl From<node::Node> for Node {
     fn from(node: node::Node) -> Node {
-        let (me, group) = (node.id(), Group { node, log: Share::default() });
+        let me = node.id();
+        let group = Group { node, log: Share::default() };
         Node { me, groups: [(GroupId::default(), group)].into(), boot: 0, truncated: Ticket::default() }
     }
 }

@@ -23,7 +23,7 @@ pub fn read_job(id: RequestId, query: Query, consistency: Consistency) -> Job {
     node::Job::Read { id, query, consistency }.into()
 }
 
-/// The same for the first page of a range.
+/// The job that answers the first page of a range which the driver's own view cannot.
 #[deprecated(note = "use `node::Job::read_page`")]
 pub fn page_job(id: RequestId, request: &RangeRequest, consistency: Consistency) -> Job {
     node::Job::read_page(id, request, consistency).into()
