@@ -21,11 +21,11 @@ pub enum Command {
     /// A change. An operation is answered by [`Reply::Applied`], a change of the members by
     /// [`Reply::Membership`], and any other by [`Reply::Completed`].
     Propose(Change),
-    /// A read.
+    /// A read, which never enters the log. It is answered by [`Reply::Read`].
     Read {
-        /// The query.
+        /// What to read.
         query: Query,
-        /// The consistency.
+        /// Whether it waits for a read index, or takes this member's present state.
         consistency: Consistency,
     },
     /// Renew a lease for its full time to live.
@@ -36,19 +36,19 @@ pub enum Command {
     Watch {
         /// The stream's id. Its outputs are replies to this id. The first control opens it.
         stream: RequestId,
-        /// The control.
+        /// What the client wants of the stream.
         control: WatchControl,
     },
     /// The client of a stream has read some outputs.
     WatchTaken {
-        /// The stream.
+        /// The id that [`Command::Watch`] has given the stream.
         stream: RequestId,
         /// The number of outputs with events, since the last such command.
         outputs: u32,
     },
     /// A stream is closed, with all its watches.
     WatchClosed {
-        /// The stream.
+        /// The id that [`Command::Watch`] has given the stream.
         stream: RequestId,
     },
     /// Answer when this node has physically removed the history below `revision`.

@@ -61,7 +61,7 @@ impl NodeConfig {
 /// The settings of consensus and of pending requests at a node.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
-    /// The configuration of Raft.
+    /// The times and limits of consensus. Those of flow control are multiples of its limits.
     pub raft: raft::Config,
     /// How long a client's request may take before it times out.
     pub request_time: Duration,

@@ -32,7 +32,10 @@ fn put(put: &PutRequest) -> impl Display + '_ {
 fn range(request: &RangeRequest) -> impl Display + '_ {
     fmt::from_fn(|f| {
         write!(f, "get {}", keys(&request.range))?;
-        if request.revision > 0 { write!(f, " at {}", request.revision) } else { Ok(()) }
+        if request.revision > 0 {
+            write!(f, " at {}", request.revision)?;
+        }
+        Ok(())
     })
 }
 
@@ -171,8 +174,13 @@ fn proposed(change: &Change) -> impl Display + '_ {
         Change::Votes(_, VoteChange::Limit { voters, .. }) => write!(f, "limit the votes to {voters:?}"),
         Change::Votes(_, VoteChange::Move { from, to, .. }) => {
             f.write_str("move a vote")?;
-            from.iter().try_for_each(|from| write!(f, " from {from}"))?;
-            to.iter().try_for_each(|to| write!(f, " to {to}"))
+            if let Some(from) = from {
+                write!(f, " from {from}")?;
+            }
+            if let Some(to) = to {
+                write!(f, " to {to}")?;
+            }
+            Ok(())
         }
         Change::Cluster(_, change) => write!(f, "{}", member_change(*change)),
         Change::Shards(_, ShardChange::Plan(plan)) => write!(f, "plan {} shards", plan.shards.len()),
@@ -291,7 +299,10 @@ impl Debug for Event {
         match self {
             Event::Role { role, term, leader } => {
                 write!(f, "{role:?}, term {term:?}")?;
-                leader.map_or(Ok(()), |leader| write!(f, ", {leader} leads"))
+                if let Some(leader) = leader {
+                    write!(f, ", {leader} leads")?;
+                }
+                Ok(())
             }
             Event::Configured(configuration) => write!(f, "configured {configuration:?}"),
         }

@@ -29,7 +29,7 @@ pub enum Timer {
 pub enum Event {
     /// The role, the term or the leader has changed.
     Role {
-        /// This node's role.
+        /// The role that this node has from now on.
         role: raft::Role,
         /// The newest known term.
         term: raft::Term,

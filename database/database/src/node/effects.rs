@@ -43,7 +43,9 @@ pub(super) struct Timers {
 impl Fx<'_, '_> {
     /// Arms the timer for a request that has waited since `oldest`, unless an older one has.
     pub fn arm_request_timer(&mut self, cx: &Context<'_>, oldest: Option<Mono>) {
-        if let Some(oldest) = oldest.filter(|_| !self.timers.request) {
+        if !self.timers.request
+            && let Some(oldest) = oldest
+        {
             let wait = (oldest + self.config.request_time).since(cx.now);
             self.effects.arm(Timer::Request, wait..=wait);
             self.timers.request = true;
@@ -52,7 +54,8 @@ impl Fx<'_, '_> {
 
     /// Arms the timer that repeats all unanswered requests, unless it is armed.
     pub fn arm_resend_timer(&mut self) {
-        if !std::mem::replace(&mut self.timers.resend, true) {
+        if !self.timers.resend {
+            self.timers.resend = true;
             let after = self.config.resend_after;
             self.effects.arm(Timer::Resend, after..=after + after / 4);
         }
@@ -128,7 +131,8 @@ impl Scope<RaftNode, Node> for RaftScope<'_> {
 
     fn written(&mut self, ticket: Ticket) {
         self.log.unsynced_bytes.add(ticket, std::mem::take(&mut self.write_bytes));
-        (self.log.unsynced, self.log.last) = (Some(ticket), ticket);
+        self.log.unsynced = Some(ticket);
+        self.log.last = ticket;
     }
 
     fn work(&mut self, job: raft::Job, fx: &mut Effects<'_, Node>) {

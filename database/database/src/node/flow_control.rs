@@ -25,7 +25,15 @@ const WAITING_PER_UNCOMMITTED: usize = 4;
 /// The bytes of work that was handed out and is not finished. `K` is its place in the order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backlog<K> {
-    pieces: VecDeque<(K, usize)>,
+    /// The oldest first.
+    pieces: VecDeque<Piece<K>>,
+    /// The sum over all pieces.
+    bytes: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Piece<K> {
+    place: K,
     bytes: usize,
 }
 
@@ -35,15 +43,14 @@ impl<K: Copy + Ord> Backlog<K> {
     }
 
     pub fn add(&mut self, place: K, bytes: usize) {
-        self.pieces.push_back((place, bytes));
+        self.pieces.push_back(Piece { place, bytes });
         self.bytes += bytes;
     }
 
     /// Records that all work up to and including `place` is finished.
     pub fn finish(&mut self, place: K) {
-        while let Some(&(_, bytes)) = self.pieces.front().filter(|(first, _)| *first <= place) {
-            self.pieces.pop_front();
-            self.bytes -= bytes;
+        while let Some(piece) = self.pieces.pop_front_if(|piece| piece.place <= place) {
+            self.bytes -= piece.bytes;
         }
     }
 }

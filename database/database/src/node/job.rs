@@ -39,7 +39,7 @@ pub enum Job {
     Read {
         /// The client's request.
         id: RequestId,
-        /// The query.
+        /// What to read. In a divided keyspace it may need the keys of other members.
         query: Query,
         /// Without a leader, a serializable read of other members' keys may see an older state.
         consistency: Consistency,
@@ -49,7 +49,7 @@ pub enum Job {
     ReadPage {
         /// The driver's request.
         id: RequestId,
-        /// The keys.
+        /// The keys, which may lie in several shards.
         span: Span,
         /// The revision, or 0 for the newest.
         revision: Revision,
@@ -66,9 +66,9 @@ pub enum Job {
     DoubtfulLeaseKeys {
         /// The driver's request.
         id: RequestId,
-        /// The lease.
+        /// A lease that does not exist has no keys.
         lease: LeaseId,
-        /// The client.
+        /// The client whose permissions count.
         caller: Caller,
         /// Whether it has to write the keys, and not to read them.
         writes: bool,
@@ -90,7 +90,7 @@ pub enum Job {
     Watch {
         /// The client's stream.
         stream: RequestId,
-        /// The control.
+        /// What the client wants of the stream.
         control: WatchControl,
     },
     /// See [`Command::WatchTaken`](super::Command::WatchTaken).
@@ -130,9 +130,9 @@ pub enum Job {
     },
     /// The replica of a peer has sent messages.
     ShardMessages {
-        /// The peer.
+        /// The sender, which counts as heard from now on.
         from: NodeId,
-        /// Its messages.
+        /// Its calls, responses and reports, still encoded.
         messages: ShardMessages,
     },
     /// A link has come up or gone down in a divided keyspace.
@@ -155,9 +155,9 @@ pub enum Job {
     },
     /// The replica of a peer has sent a message about a repair.
     RepairMessage {
-        /// The peer.
+        /// The member to which a response goes.
         from: NodeId,
-        /// Its message.
+        /// A question, or the response to one of this replica's.
         message: RepairMessage,
     },
 }
@@ -181,7 +181,7 @@ pub enum Done {
     Observers {
         /// The version of that list.
         version: Index,
-        /// The observers.
+        /// The learners that may get the vote of a silent member.
         observers: BTreeSet<NodeId>,
     },
     /// The list of members has changed, or the node has started with one. It asks for this
@@ -195,9 +195,9 @@ pub enum Done {
     ShardStatus(Box<ShardStatus>),
     /// Messages for the replica of a peer.
     ShardMessages {
-        /// The peer.
+        /// The receiver, which is never this member.
         to: NodeId,
-        /// The messages.
+        /// One frame of encoded calls, responses and reports.
         messages: ShardMessages,
     },
     /// A change of the map, for the node to propose if it leads.
@@ -208,7 +208,7 @@ pub enum Done {
     Decided {
         /// The sequence number of the proposal.
         sequence: u64,
-        /// The caller.
+        /// The client whose permissions count when the decision is applied.
         caller: Caller,
         /// The transaction with its decision.
         decided: Box<Decided>,
@@ -233,9 +233,9 @@ pub enum Done {
     DamageEndedAlone,
     /// A message about a repair, for the replica of a peer.
     RepairMessage {
-        /// The peer.
+        /// The receiver. If it cannot get a request, the node answers in its place.
         to: NodeId,
-        /// The message.
+        /// A question, or the response to one of that replica's.
         message: RepairMessage,
     },
 }

@@ -30,7 +30,7 @@ pub enum Message {
         boot: u64,
         /// The client's request at the sender.
         id: RequestId,
-        /// The lease.
+        /// The lease, which need not exist.
         lease: LeaseId,
         /// Whether to renew it, or only to read its time.
         renew: bool,

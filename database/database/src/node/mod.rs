@@ -131,8 +131,10 @@ impl Node {
     /// How many members get a heartbeat too late if its timer fires `delay` after its time. As in
     /// etcd, a heartbeat is too late when the next one should have left already.
     pub fn late_heartbeats(&self, delay: Duration) -> u64 {
-        let peers = self.raft().progress().filter(|_| delay > self.config.raft.heartbeat);
-        peers.map_or(0, |peers| peers.len() as u64)
+        if delay <= self.config.raft.heartbeat {
+            return 0;
+        }
+        self.raft().progress().map_or(0, |peers| peers.len() as u64)
     }
 
     /// What the failure detector has measured of each peer. `now` is the node's own time.
@@ -176,7 +178,10 @@ impl Node {
 
     /// The barrier of this start's recovery, once all that it has brought is durable.
     pub fn recovered_at(&self) -> Option<Index> {
-        self.raft().recovered_at().filter(|_| self.boot_durable && !self.is_recovering())
+        if !self.boot_durable || self.is_recovering() {
+            return None;
+        }
+        self.raft().recovered_at()
     }
 
     /// Whether this member has no leader, and its log has all that its [`NodeConfig::remnant`] ends
@@ -225,6 +230,7 @@ impl Node {
                 Write::Raft(write) => of_raft.push(write),
             }
         }
+
         self.boot += 1;
         self.write_boot(fx);
         let boot = self.boot;
@@ -253,7 +259,7 @@ impl Node {
             Input::Link { peer, up } => self.link(cx, peer, up, effects),
         }
         while let Some(peer) = self.peers.next_to_ask(cx.now) {
-            effects.send(peer, reads(true));
+            effects.send(peer, own_level(true));
         }
     }
 
@@ -262,7 +268,7 @@ impl Node {
             Message::Member(MemberMessage::Reads { level, asks }) => {
                 self.peers.set(from, level);
                 if asks {
-                    fx.send(from, reads(false));
+                    fx.send(from, own_level(false));
                 }
             }
             message => {
@@ -273,17 +279,23 @@ impl Node {
     }
 
     fn durable(&mut self, cx: &Context<'_>, ticket: Ticket, fx: &mut Effects<'_, Node>) {
-        let (after, last) = (self.durable, self.log.last);
+        let after = self.durable;
+        let last = self.log.last;
         assert!(
             after < ticket && ticket <= last,
             "expected a durable ticket after {after:?} and up to {last:?}, found {ticket:?}"
         );
+
         self.durable = ticket;
         self.group.detector.synced(cx.now);
         self.log.unsynced_bytes.finish(ticket);
         self.boot_durable |= ticket >= self.boot_ticket;
+
+        // Raft hears of the ticket only while it waits for a write of its own.
         if let Some(unsynced) = self.log.unsynced {
-            self.log.unsynced = (unsynced > ticket).then_some(unsynced);
+            if unsynced <= ticket {
+                self.log.unsynced = None;
+            }
             let (group, mut fx) = self.split(fx);
             group.step_raft(cx, Input::Durable(ticket), &mut fx);
         }
@@ -292,7 +304,7 @@ impl Node {
     fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Effects<'_, Node>) {
         if up {
             self.peers.connect(peer, cx.now);
-            fx.send(peer, reads(true));
+            fx.send(peer, own_level(true));
         } else {
             self.peers.disconnect(peer);
         }
@@ -329,8 +341,8 @@ impl Node {
     }
 }
 
-/// A message with the format level that this program reads.
-fn reads(asks: bool) -> Message {
+/// A message with the format level that this program reads. It `asks` for the peer's, or answers.
+fn own_level(asks: bool) -> Message {
     Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks })
 }
 

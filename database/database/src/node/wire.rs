@@ -21,57 +21,101 @@ const SHARDS: u32 = u32::MAX;
 /// The channel of the messages of repairs.
 const REPAIRS: u32 = u32::MAX - 1;
 
+/// The kinds of messages.
+mod message_kind {
+    pub const RAFT: u8 = 0;
+    /// A list of payloads, whose meaning depends on the channel.
+    pub const PAYLOADS: u8 = 1;
+    pub const LEASE: u8 = 2;
+    pub const LEASE_ANSWER: u8 = 3;
+    pub const LEASE_REFUSED: u8 = 4;
+    /// It has no channel.
+    pub const MEMBER: u8 = 5;
+}
+
+/// The kinds of a [`MemberMessage`].
+mod member_kind {
+    pub const READS: u32 = 0;
+    pub const RECOVERY: u32 = 1;
+    pub const PROBE: u32 = 2;
+}
+
+/// The kinds of writes.
+mod write_kind {
+    pub const RAFT: u8 = 0;
+    /// It has no channel.
+    pub const BOOT: u8 = 1;
+}
+
 impl Message {
     /// Appends the binary form.
     pub fn encode(&self, out: &mut impl BufMut) {
+        use message_kind::{LEASE, LEASE_ANSWER, LEASE_REFUSED, MEMBER, PAYLOADS, RAFT};
+
         out.put_u8(WIRE_VERSION);
         match self {
-            Message::Raft(message) => put(0, MAIN, message, out),
-            Message::Forward(envelopes) => put(1, MAIN, envelopes, out),
-            Message::Expedite => put(1, MAIN, &Vec::<Bytes>::new(), out),
-            Message::Shards(ShardMessages(bytes)) => put(1, SHARDS, &vec![bytes.clone()], out),
-            Message::Lease { boot, id, lease, renew } => put(2, MAIN, &((*boot, *id), (*lease, *renew)), out),
-            Message::LeaseAnswer { boot, id, lease, time } => {
-                put(3, MAIN, &((*boot, *id), (*lease, *time)), out)
+            Message::Raft(message) => put(RAFT, MAIN, message, out),
+            Message::Forward(envelopes) => put(PAYLOADS, MAIN, envelopes, out),
+            Message::Expedite => put(PAYLOADS, MAIN, &Vec::<Bytes>::new(), out),
+            Message::Shards(ShardMessages(bytes)) => put(PAYLOADS, SHARDS, &vec![bytes.clone()], out),
+            Message::Lease { boot, id, lease, renew } => {
+                put(LEASE, MAIN, &((*boot, *id), (*lease, *renew)), out)
             }
-            Message::LeaseRefused { boot, id } => put(4, MAIN, &(*boot, *id), out),
-            Message::Member(message) => (5u8, *message).encode(out),
-            Message::Repair(message) => put(1, REPAIRS, &vec![message.to_bytes()], out),
+            Message::LeaseAnswer { boot, id, lease, time } => {
+                put(LEASE_ANSWER, MAIN, &((*boot, *id), (*lease, *time)), out)
+            }
+            Message::LeaseRefused { boot, id } => put(LEASE_REFUSED, MAIN, &(*boot, *id), out),
+            Message::Member(message) => (MEMBER, *message).encode(out),
+            Message::Repair(message) => put(PAYLOADS, REPAIRS, &vec![message.to_bytes()], out),
         }
     }
 
     /// Decodes a message. `None` for anything that [`Message::encode`] did not write.
     pub fn decode(mut bytes: Bytes) -> Option<Message> {
         let kind = take_kind(&mut bytes)?;
-        if kind == 5 {
+        if kind == message_kind::MEMBER {
             return Codec::from_bytes(bytes).map(Message::Member);
         }
-        match (kind, decode(&mut bytes)?) {
-            (0, MAIN) => Codec::from_bytes(bytes).map(Message::Raft),
-            (1, channel) => match (channel, envelopes::decode(&mut bytes).filter(|_| bytes.is_empty())?) {
-                (MAIN, envelopes) if envelopes.is_empty() => Some(Message::Expedite),
-                (MAIN, envelopes) => Some(Message::Forward(envelopes)),
-                (REPAIRS, one) => {
-                    <[_; 1]>::try_from(one).ok().and_then(|[it]| Codec::from_bytes(it)).map(Message::Repair)
-                }
-                (SHARDS, one) => <[_; 1]>::try_from(one).ok().map(|[it]| Message::Shards(ShardMessages(it))),
-                _ => None,
-            },
-            (2, MAIN) => Codec::from_bytes(bytes).map(|((boot, id), (lease, renew))| Message::Lease {
-                boot,
-                id,
-                lease,
-                renew,
-            }),
-            (3, MAIN) => Codec::from_bytes(bytes).map(|((boot, id), (lease, time))| Message::LeaseAnswer {
-                boot,
-                id,
-                lease,
-                time,
-            }),
-            (4, MAIN) => Codec::from_bytes(bytes).map(|(boot, id)| Message::LeaseRefused { boot, id }),
+
+        let channel = decode(&mut bytes)?;
+        match (kind, channel) {
+            (message_kind::RAFT, MAIN) => Codec::from_bytes(bytes).map(Message::Raft),
+            (message_kind::PAYLOADS, _) => decode_payloads(channel, bytes),
+            (message_kind::LEASE, MAIN) => {
+                let ((boot, id), (lease, renew)) = Codec::from_bytes(bytes)?;
+                Some(Message::Lease { boot, id, lease, renew })
+            }
+            (message_kind::LEASE_ANSWER, MAIN) => {
+                let ((boot, id), (lease, time)) = Codec::from_bytes(bytes)?;
+                Some(Message::LeaseAnswer { boot, id, lease, time })
+            }
+            (message_kind::LEASE_REFUSED, MAIN) => {
+                let (boot, id) = Codec::from_bytes(bytes)?;
+                Some(Message::LeaseRefused { boot, id })
+            }
             _ => None,
         }
+    }
+}
+
+/// The message that a list of payloads makes on this channel.
+fn decode_payloads(channel: u32, mut bytes: Bytes) -> Option<Message> {
+    let payloads = envelopes::decode(&mut bytes)?;
+    if !bytes.is_empty() {
+        return None;
+    }
+    match channel {
+        MAIN if payloads.is_empty() => Some(Message::Expedite),
+        MAIN => Some(Message::Forward(payloads)),
+        REPAIRS => {
+            let [payload] = <[Bytes; 1]>::try_from(payloads).ok()?;
+            Codec::from_bytes(payload).map(Message::Repair)
+        }
+        SHARDS => {
+            let [payload] = <[Bytes; 1]>::try_from(payloads).ok()?;
+            Some(Message::Shards(ShardMessages(payload)))
+        }
+        _ => None,
     }
 }
 
@@ -80,8 +124,8 @@ impl Write {
     pub fn encode(&self, out: &mut impl BufMut) {
         out.put_u8(WIRE_VERSION);
         match self {
-            Write::Raft(write) => put(0, MAIN, write, out),
-            Write::Boot { number } => (1u8, *number).encode(out),
+            Write::Raft(write) => put(write_kind::RAFT, MAIN, write, out),
+            Write::Boot { number } => (write_kind::BOOT, *number).encode(out),
         }
     }
 
@@ -95,8 +139,8 @@ impl Write {
     /// Decodes a write. `None` for anything that [`Write::encode`] did not write.
     pub fn decode(mut bytes: Bytes) -> Option<Write> {
         match take_kind(&mut bytes)? {
-            0 if decode(&mut bytes) == Some(MAIN) => Codec::from_bytes(bytes).map(Write::Raft),
-            1 => Codec::from_bytes(bytes).map(|number| Write::Boot { number }),
+            write_kind::RAFT if decode(&mut bytes) == Some(MAIN) => Codec::from_bytes(bytes).map(Write::Raft),
+            write_kind::BOOT => Codec::from_bytes(bytes).map(|number| Write::Boot { number }),
             _ => None,
         }
     }
@@ -109,17 +153,19 @@ record!(Level { 0 });
 impl Codec for MemberMessage {
     fn encode(&self, out: &mut impl BufMut) {
         match *self {
-            MemberMessage::Reads { level, asks } => (0u32, (level, asks)).encode(out),
-            MemberMessage::Recovery(message) => (1u32, message).encode(out),
-            MemberMessage::Probe(probe) => (2u32, probe).encode(out),
+            MemberMessage::Reads { level, asks } => (member_kind::READS, (level, asks)).encode(out),
+            MemberMessage::Recovery(message) => (member_kind::RECOVERY, message).encode(out),
+            MemberMessage::Probe(probe) => (member_kind::PROBE, probe).encode(out),
         }
     }
 
     fn decode(bytes: &mut Bytes) -> Option<Self> {
         match u32::decode(bytes)? {
-            0 => Codec::decode(bytes).map(|(level, asks)| MemberMessage::Reads { level, asks }),
-            1 => Codec::decode(bytes).map(MemberMessage::Recovery),
-            2 => Codec::decode(bytes).map(MemberMessage::Probe),
+            member_kind::READS => {
+                Codec::decode(bytes).map(|(level, asks)| MemberMessage::Reads { level, asks })
+            }
+            member_kind::RECOVERY => Codec::decode(bytes).map(MemberMessage::Recovery),
+            member_kind::PROBE => Codec::decode(bytes).map(MemberMessage::Probe),
             _ => None,
         }
     }
@@ -132,5 +178,6 @@ fn put(kind: u8, channel: u32, body: &impl Codec, out: &mut impl BufMut) {
 
 /// Takes the version and the kind from the front.
 fn take_kind(bytes: &mut Bytes) -> Option<u8> {
-    decode(bytes).and_then(|(version, kind): (u8, u8)| (version == WIRE_VERSION).then_some(kind))
+    let (version, kind) = decode::<(u8, u8)>(bytes)?;
+    (version == WIRE_VERSION).then_some(kind)
 }

@@ -38,6 +38,7 @@ pub(in crate::node) struct Consensus {
     next_request: RequestId,
     /// The last entry that was passed to the replica.
     committed: Index,
+    /// The last entry that the replica has applied. It never decreases.
     applied: Index,
     /// The entries that were passed to the replica and are not applied.
     unapplied: Backlog<Index>,
@@ -51,10 +52,14 @@ pub(in crate::node) struct Consensus {
 pub(in crate::node) enum RaftRequest {
     /// The result does not matter.
     Untracked,
+    /// Changes of this node's clients, by their sequence numbers.
     Proposals(Vec<u64>),
+    /// Changes that peers have forwarded, or that have waited for a reservation.
     Forwarded(Vec<ChangeName>),
     ReadIndex,
+    /// A transfer of the leadership, for this request of a client.
     Transfer(RequestId),
+    /// The revocation of an expired lease.
     Revoke(LeaseId),
     /// The renewal of a lease with a checkpoint.
     Renew(LeaseId),
@@ -65,8 +70,10 @@ impl Consensus {
     pub fn new(config: &NodeConfig, applied: raft::SnapshotMeta, level: Level, timing: Timing) -> Self {
         let index = applied.index;
         let mut options = raft::Options::from(config.group.raft.clone());
-        (options.has_lost_data, options.recovery_flaw) = (config.recovers, config.recovery_flaw);
-        (options.learner_delay, options.timing) = (config.observer_delay, Some(timing));
+        options.has_lost_data = config.recovers;
+        options.recovery_flaw = config.recovery_flaw;
+        options.learner_delay = config.observer_delay;
+        options.timing = Some(timing);
         options.leaves_writes_uncut = config.leaves_writes_uncut;
         Consensus {
             me: config.me,
@@ -105,8 +112,9 @@ impl Consensus {
 
     /// Queues Raft's present role as if it had just changed.
     pub fn repeat_role(&mut self) {
-        let (role, term, leader) = (self.raft.role(), self.raft.term(), self.raft.leader());
-        self.outputs.push_back(RaftOutput::Event(raft::Event::Role { role, term, leader }));
+        let raft = &self.raft;
+        let event = raft::Event::Role { role: raft.role(), term: raft.term(), leader: raft.leader() };
+        self.outputs.push_back(RaftOutput::Event(event));
     }
 
     /// Queues a command for Raft.
@@ -149,7 +157,10 @@ impl Consensus {
     /// Asks the leader for an entry that it may be holding back from this observer.
     pub fn expedite(&self, index: Index, fx: &mut Fx<'_, '_>) {
         let is_observer = self.raft.configuration().learners.contains(&self.me);
-        if let Some(leader) = self.leader.filter(|_| is_observer && self.raft.last_index() < index) {
+        if is_observer
+            && self.raft.last_index() < index
+            && let Some(leader) = self.leader
+        {
             fx.send(leader, Message::Expedite);
         }
     }
@@ -162,7 +173,8 @@ impl Consensus {
     /// Records that entries are committed, and go to the replica.
     pub fn commit(&mut self, entries: &[raft::Entry]) {
         for entry in entries {
-            let (expected, found) = (self.committed.next(), entry.index);
+            let expected = self.committed.next();
+            let found = entry.index;
             assert!(found == expected, "expected {expected} to be committed next, found {found}");
             self.committed = expected;
         }
@@ -257,19 +269,7 @@ impl Consensus {
             return None;
         }
         let mut others = self.raft.configuration().members().filter(|member| *member != self.me);
-        others.find(|member| {
-            // A lost member never answers. It must be removable by a user who logs in for that, and its
-            // shards must be given up or replaced.
-            let counts = match level {
-                _ if fx.peers.is_connected(*member) => true,
-                Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
-                Level::TICKETS | Level::TIMES | Level::FENCES | Level::INTENTS | Level::WITNESSES => {
-                    fx.peers.reads_less(*member, level)
-                }
-                _ => true,
-            };
-            counts && !fx.peers.reads(*member, level)
-        })
+        others.find(|member| must_read(*member, level, fx) && !fx.peers.reads(*member, level))
     }
 
     /// A change in a form that all members read, if there is one. While a member of an older
@@ -278,12 +278,13 @@ impl Consensus {
     pub fn readable_form(&self, bytes: Bytes, fx: &Fx<'_, '_>) -> Option<Bytes> {
         let level = Envelope::peek_level(&bytes);
         let is_older = |member| fx.peers.reads_less(member, level);
-        if level == Level::CALLERS && level > self.level && self.raft.configuration().members().any(is_older)
-        {
+        let is_first_with_caller = level == Level::CALLERS && level > self.level;
+        if is_first_with_caller && self.raft.configuration().members().any(is_older) {
             let envelope = Envelope::decode(bytes)?;
             let envelope = Envelope { change: envelope.change.without_caller(), ..envelope };
             return self.may_write(envelope.change.level(), fx).then(|| envelope.encode());
         }
+
         if self.may_write(level, fx) {
             return Some(bytes);
         }
@@ -291,6 +292,23 @@ impl Consensus {
         let Change::Move(change) = &envelope.change else { return None };
         let change = Change::Move(change.older_form()?.into());
         self.may_write(change.level(), fx).then(|| Envelope { change, ..envelope }.encode())
+    }
+}
+
+/// Whether changes of this level have to wait until a member is known to read them.
+///
+/// A lost member never answers. It must be removable by a user who logs in for that, and its
+/// shards must be given up or replaced.
+fn must_read(member: NodeId, level: Level, fx: &Fx<'_, '_>) -> bool {
+    if fx.peers.is_connected(member) {
+        return true;
+    }
+    match level {
+        Level::MEMBERS | Level::CALLERS | Level::LEARNERS | Level::PLANNER => false,
+        Level::TICKETS | Level::TIMES | Level::FENCES | Level::INTENTS | Level::WITNESSES => {
+            fx.peers.reads_less(member, level)
+        }
+        _ => true,
     }
 }
 

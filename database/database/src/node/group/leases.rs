@@ -38,6 +38,7 @@ pub(in crate::node) struct Leases {
     /// Requests to this leader that wait until the revocation of an expired lease is applied, or
     /// the renewal of one with a checkpoint; with the time since when they wait.
     awaiting_entry: BTreeMap<LeaseRequest, Mono>,
+    /// When [`Timer::Lease`] fires; `None` while it is not armed.
     timer: Option<Mono>,
     revocations: Revocations,
     reused: ReusedLeases,
@@ -190,18 +191,21 @@ impl Leases {
             }
             return;
         }
+
         let time = if renew { self.lessor.renew(lease, cx.now) } else { self.lessor.time(lease, cx.now) };
         let must_record = time.is_some() && self.lessor.has_unrecorded_renewal(lease);
         if must_record && self.lessor.propose_renewal(lease) {
             consensus.propose_internal(RaftRequest::Renew(lease), Change::LeaseCheckpoint(vec![(lease, 0)]));
         }
-        if must_record || time.is_none() && self.lessor.contains(lease) {
+        let awaits_revocation = time.is_none() && self.lessor.contains(lease);
+        if must_record || awaits_revocation {
             self.awaiting_entry.insert(request, since);
             if !fx.timers.request {
                 fx.arm_request_timer(cx, self.oldest().into_iter().chain(consensus.reads.oldest()).min());
             }
             return self.arm_timer(cx, fx);
         }
+
         if renew && time.is_some() {
             fx.note("lease renewed", 1);
         }
@@ -329,7 +333,9 @@ impl Leases {
         request: &ClientRequest,
         fx: &mut Fx<'_, '_>,
     ) {
-        let (from, boot, ClientRequest { lease, renew, .. }) = (consensus.me, consensus.boot, *request);
+        let ClientRequest { lease, renew, .. } = *request;
+        let from = consensus.me;
+        let boot = consensus.boot;
         match consensus.leader {
             Some(leader) if leader != from => fx.send(leader, Message::Lease { boot, id, lease, renew }),
             Some(_) if self.lessor.leads() => {
@@ -344,11 +350,13 @@ impl Leases {
         if !matches!(self.revocations, Revocations::AllowedFrom(at) if at <= cx.now) {
             return;
         }
+
         let room = REVOCATIONS_MAX.saturating_sub(self.lessor.revoking());
         let mut expired = self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max));
         // They expire later if the logged revocation is refused.
         let reused = self.reused.extract(&mut expired, consensus);
         self.lessor.retry_revoke(&reused, cx.now + fx.config.resend_after);
+
         for lease in expired {
             let change = Change::Store(Operation::LeaseRevoke { id: lease });
             fx.note("lease expired", 1);
@@ -361,6 +369,7 @@ impl Leases {
                 _ => consensus.propose_internal(RaftRequest::Revoke(lease), change),
             }
         }
+
         if self.lessor.revoking() >= REVOCATIONS_MAX {
             self.revocations = Revocations::FullSince(cx.now);
         }
@@ -374,6 +383,7 @@ impl Leases {
         if due.is_empty() || !may_raise_level || !consensus.may_write(Level::LEASE_CHECKPOINTS, fx) {
             return;
         }
+
         // The log may already replace a lease by another one with the same id, which has all its
         // time.
         for change in consensus.unapplied_changes() {
@@ -385,7 +395,10 @@ impl Leases {
                 due.retain(|(id, _)| !matches!(leases[..], [(renewed, 0)] if renewed == *id));
             }
         }
-        due.iter().for_each(|(id, _)| self.lessor.propose_checkpoint(*id));
+
+        for (id, _) in &due {
+            self.lessor.propose_checkpoint(*id);
+        }
         // Rounded up: a lease may last longer, but never shorter.
         let seconds = |remaining: Duration| remaining.as_secs() + u64::from(remaining.subsec_nanos() > 0);
         let leases = due.into_iter().map(|(id, remaining)| (id, seconds(remaining))).collect();
@@ -400,6 +413,7 @@ impl Leases {
             let pause = (cx.now.since(since) * REVOCATION_PAUSE_FACTOR).min(REVOCATION_PAUSE_MAX);
             self.revocations = Revocations::AllowedFrom(cx.now + pause);
         }
+
         let deadline = self.lessor.next_deadline();
         let expiry = match self.revocations {
             Revocations::AllowedFrom(at) => deadline.map(|deadline| deadline.max(at)),
@@ -407,9 +421,11 @@ impl Leases {
             Revocations::FullSince(_) => deadline.max(Some(cx.now + fx.config.resend_after)),
         };
         let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();
-        if std::mem::replace(&mut self.timer, next) == next {
+        if self.timer == next {
             return;
         }
+
+        self.timer = next;
         match next.map(|deadline| deadline.since(cx.now)) {
             Some(wait) => fx.arm(Timer::Lease, wait..=wait),
             None => fx.disarm(Timer::Lease),

@@ -11,24 +11,33 @@ use crate::node::{Job, Message, RepairMessage, Timer};
 use crate::remnant::{MissingEntries, Remnant};
 use crate::repair_message::Repair;
 
-pub(in crate::node) struct LogRepair(pub Option<Remnant>);
+pub(in crate::node) struct LogRepair {
+    /// What is left of this member's damaged log. `None` if it is sound, or Raft has recovered.
+    remnant: Option<Remnant>,
+}
 
 impl LogRepair {
+    pub fn new(remnant: Option<Remnant>) -> Self {
+        LogRepair { remnant }
+    }
+
+    /// Whether the log is whole and durable again, without the help of a leader.
     pub fn is_done(&self, raft: &Raft) -> bool {
+        let Some(remnant) = &self.remnant else { return false };
         let is_whole = |last| raft.log().matches(last) && raft.durable_index() >= last.index;
-        self.0.as_ref().is_some_and(|it| raft.is_recovering() && raft.leader().is_none() && is_whole(it.last))
+        raft.is_recovering() && raft.leader().is_none() && is_whole(remnant.last)
     }
 
     /// Waits for an election timeout, in which a leader would make itself known.
     pub fn arm(&self, fx: &mut Fx<'_, '_>) {
-        if self.0.is_some() {
+        if self.remnant.is_some() {
             let time = fx.config.raft.election_least;
             fx.arm(Timer::RepairLog, time..=time);
         }
     }
 
     fn answer(&self, missing: MissingEntries, raft: &Raft) -> Vec<raft::Entry> {
-        missing.answer(raft.log(), self.0.as_ref(), raft.config().append_bytes_max)
+        missing.answer(raft.log(), self.remnant.as_ref(), raft.config().append_bytes_max)
     }
 }
 
@@ -37,9 +46,16 @@ impl Group {
     pub(super) fn repair_log(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let Group { consensus, log_repair, .. } = self;
         let raft = &consensus.raft;
-        log_repair.0.take_if(|_| !raft.is_recovering());
+        if !raft.is_recovering() {
+            log_repair.remnant = None;
+        }
         log_repair.arm(fx);
-        let Some(mut remnant) = log_repair.0.take_if(|_| raft.leader().is_none()) else { return };
+        if raft.leader().is_some() {
+            return;
+        }
+        let Some(mut remnant) = log_repair.remnant.take() else { return };
+
+        // The member's own log may have some of the missing entries.
         let missing = loop {
             let missing = remnant.missing(raft.commit());
             let own = missing.answer(raft.log(), Some(&remnant), usize::MAX);
@@ -48,39 +64,44 @@ impl Group {
             }
         };
         self.with_raft(fx, |raft, fx| raft.restore_entries(cx, &remnant.tail, fx));
+
         let raft = &self.consensus.raft;
-        let peers = raft.configuration().members().filter(|_| !raft.log().matches(remnant.last));
-        for peer in peers.filter(|peer| *peer != raft.id()) {
-            if fx.peers.is_connected(peer) && fx.peers.reads(peer, Level::REPAIR) {
-                fx.send(peer, Message::Repair(RepairMessage(Repair::EntriesWanted(missing))));
+        if !raft.log().matches(remnant.last) {
+            for peer in raft.configuration().members().filter(|peer| *peer != raft.id()) {
+                if fx.peers.is_connected(peer) && fx.peers.reads(peer, Level::REPAIR) {
+                    fx.send(peer, Message::Repair(RepairMessage(Repair::EntriesWanted(missing))));
+                }
             }
         }
-        self.log_repair.0 = Some(remnant);
+        self.log_repair.remnant = Some(remnant);
     }
 
     /// Handles a message about the log, and gives one about the store to the replica.
     pub(super) fn receive_repair(
         &mut self,
         cx: &Context<'_>,
-        (from, message): (NodeId, RepairMessage),
+        from: NodeId,
+        message: RepairMessage,
         fx: &mut Fx<'_, '_>,
     ) {
         match message.0 {
             Repair::EntriesWanted(missing) => {
-                let (entries, mut bytes) =
-                    (self.log_repair.answer(missing, &self.consensus.raft), Vec::new());
+                let entries = self.log_repair.answer(missing, &self.consensus.raft);
                 if !entries.is_empty() {
+                    let mut bytes = Vec::new();
                     wire::encode_write(&raft::Write::Append(entries), &mut bytes);
                     fx.send(from, Message::Repair(RepairMessage(Repair::Entries(missing, bytes.into()))));
                 }
             }
             Repair::Entries(missing, bytes) => {
                 if let Ok(raft::Write::Append(entries)) = wire::decode_write(bytes)
-                    && self.log_repair.0.as_mut().is_some_and(|remnant| remnant.take(missing, entries))
+                    && let Some(remnant) = &mut self.log_repair.remnant
+                    && remnant.take(missing, entries)
                 {
                     self.repair_log(cx, fx);
                 }
             }
+            // Only a replica's own node may tell it the members.
             Repair::Members(_) => {}
             message => fx.work(Job::RepairMessage { from, message: RepairMessage(message) }),
         }

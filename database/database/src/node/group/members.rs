@@ -75,9 +75,8 @@ impl Members {
             return false;
         }
         let Some(envelope) = Envelope::decode(bytes.clone()) else { return false };
-        let Some(action) = envelope.change.membership().map(|change| change.action.clone()) else {
-            return false;
-        };
+        let Some(change) = envelope.change.membership() else { return false };
+        let action = change.action.clone();
         self.inquiries.push(Inquiry { envelope, action, since: cx.now, round: consensus.raft.round() + 1 });
         poll_members(consensus, fx);
         true
@@ -101,21 +100,22 @@ impl Members {
     ) {
         for inquiry in std::mem::take(&mut self.inquiries) {
             let observed = self.observe(cx, fx.config, consensus, &inquiry);
-            match observed.filter(|it| shards.is_map_ready_for(consensus, &inquiry.action, it)) {
-                Some(mut observed) => {
-                    // In a divided keyspace, the map knows the sound replicas of each shard.
-                    if let MembershipAction::Remove(id) = inquiry.action
-                        && shards.status().is_none()
-                        && is_last_sound_member(cx, fx.config, consensus, detector, id)
-                    {
-                        // Replicas of all versions then refuse the removal, as one that costs the
-                        // majority.
-                        observed.in_touch = [id].into();
-                    }
-                    self.conclude(consensus, inquiry, observed, fx);
-                }
-                None => self.inquiries.push(inquiry),
+            let is_map_ready =
+                |observed: &Observed| shards.is_map_ready_for(consensus, &inquiry.action, observed);
+            let Some(mut observed) = observed.filter(is_map_ready) else {
+                self.inquiries.push(inquiry);
+                continue;
+            };
+
+            // In a divided keyspace, the map knows the sound replicas of each shard.
+            if let MembershipAction::Remove(id) = inquiry.action
+                && shards.status().is_none()
+                && is_last_sound_member(cx, fx.config, consensus, detector, id)
+            {
+                // Replicas of all versions then refuse the removal, as one that costs the majority.
+                observed.in_touch = [id].into();
             }
+            self.conclude(consensus, inquiry, observed, fx);
         }
         if self.awaits_majority {
             self.configure(cx, consensus, fx);
@@ -131,7 +131,8 @@ impl Members {
         if !self.must_configure(consensus) || self.is_configuring {
             return;
         }
-        let (Some(listed), Some(peers)) = (&self.listed, consensus.raft.progress()) else { return };
+        let Some(listed) = &self.listed else { return };
+        let Some(peers) = consensus.raft.progress() else { return };
         let takes_entries = |peer: &Progress| {
             is_in_touch(cx, fx.config, peer) && !matches!(peer.mode, raft::Mode::Snapshot(_))
         };
@@ -143,6 +144,7 @@ impl Members {
             self.awaits_majority = true;
             return fx.arm_resend_timer();
         }
+
         let raft::Configuration { voters, learners, .. } = listed.clone();
         self.is_configuring = true;
         consensus.request(RaftRequest::Configure, raft::Command::Configure { voters, learners });
@@ -214,6 +216,8 @@ impl Members {
         if is_hasty {
             return Some(observed);
         }
+
+        // A member is known once it has answered, or has been waited for long enough.
         let election = config.raft.election_least;
         let waited = cx.now.since(inquiry.since);
         let is_absent = |peer: &Progress| {
@@ -222,6 +226,7 @@ impl Members {
             peer.down || waited >= patience.min(config.request_time / 2)
         };
         let is_known = |id: &NodeId| observed.in_touch.contains(id) || peers.get(id).is_none_or(is_absent);
+
         let voters = &self.listed.as_ref().unwrap_or(consensus.raft.configuration()).voters;
         let is_decided = match &inquiry.action {
             MembershipAction::Add(..) => {
@@ -236,8 +241,8 @@ impl Members {
             }
             MembershipAction::Remove(id) if voters.contains(id) => {
                 let left: BTreeSet<NodeId> = voters.iter().copied().filter(|voter| voter != id).collect();
-                let is_decided = left.intersection(&observed.in_touch).count() > left.len() / 2
-                    || left.iter().all(is_known);
+                let has_majority = left.intersection(&observed.in_touch).count() > left.len() / 2;
+                let is_decided = has_majority || left.iter().all(is_known);
                 // The check of a member that is in touch demands a majority of the others.
                 observed.in_touch.insert(*id);
                 is_decided

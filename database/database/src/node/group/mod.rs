@@ -75,7 +75,7 @@ impl Group {
         detector.flaw = config.detector_flaw;
         Group {
             recovery: Recovery::new(config),
-            log_repair: LogRepair(config.remnant.clone()),
+            log_repair: LogRepair::new(config.remnant.clone()),
             consensus: Consensus::new(config, state.applied, state.level, detector.timing()),
             detector,
             leases: Leases::new(&config.group, state.leases),
@@ -89,11 +89,13 @@ impl Group {
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
         let boot = if self.recovery.is_under_way() { 0 } else { boot };
-        (self.consensus.boot, self.leases.started) = (boot, cx.now);
+        self.consensus.boot = boot;
+        self.leases.started = cx.now;
         self.detector.start(fx.entropy());
         // This passes the boot number to the replica. It comes before any entry, because a snapshot
         // may be installed first and answer clients of this boot.
         fx.work(Job::Apply { boot, entries: Vec::new() });
+
         if self.consensus.level() >= Level::SHARDS {
             self.consensus.raft.keep_log_behind_state();
         }
@@ -117,8 +119,13 @@ impl Group {
         // stood still since its last step.
         let election = fx.config.raft.election_least;
         let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election);
-        let overdue = self.consensus.raft.overdue(cx.now).or(is_late.then_some(Duration::MAX));
-        let stood_still = self.detector.begin_step(cx.now, overdue.unwrap_or_default());
+        let overdue = match self.consensus.raft.overdue(cx.now) {
+            Some(overdue) => overdue,
+            None if is_late => Duration::MAX,
+            None => Duration::ZERO,
+        };
+
+        let stood_still = self.detector.begin_step(cx.now, overdue);
         if stood_still >= election {
             self.leases.postpone(cx, stood_still, fx);
         }
@@ -147,15 +154,12 @@ impl Group {
         match message {
             Message::Raft(message) if consensus.drops(&message, fx) => {}
             Message::Raft(message) => {
-                return self.step_raft(
-                    cx,
-                    Input::Receive { from, message: raft::PeerMessage::Log(message) },
-                    fx,
-                );
+                let input = Input::Receive { from, message: raft::PeerMessage::Log(message) };
+                return self.step_raft(cx, input, fx);
             }
             Message::Shards(_) if self.recovery.is_under_way() => {}
             Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
-            Message::Repair(message) => self.receive_repair(cx, (from, message), fx),
+            Message::Repair(message) => self.receive_repair(cx, from, message, fx),
             // The sender sends it again when it knows the leader.
             Message::Forward(_) | Message::Expedite if consensus.role != Role::Leader => {
                 fx.note("forward to a node that does not lead", 1)
@@ -238,15 +242,12 @@ impl Group {
             Done::MovePhase { ends_leases } => self.leases.restart(cx, consensus, ends_leases, fx),
             Done::Damage { is_damaged, tick_in } => {
                 self.detector.set_damaged(is_damaged);
-                tick_in.into_iter().for_each(|time| fx.arm(Timer::Repair, time..=time));
+                if let Some(time) = tick_in {
+                    fx.arm(Timer::Repair, time..=time);
+                }
             }
             Done::DamageEndedAlone => self.with_raft(fx, |raft, fx| raft.drop_first_entry(fx)),
-            Done::RepairMessage { to, message } => match message.bounce() {
-                Some(bounced) if !fx.peers.is_connected(to) || !fx.peers.reads(to, message.level()) => {
-                    fx.work(Job::RepairMessage { from: to, message: bounced });
-                }
-                _ => fx.send(to, Message::Repair(message)),
-            },
+            Done::RepairMessage { to, message } => send_repair(to, message, fx),
         }
         self.run_raft(cx, fx);
     }
@@ -333,12 +334,15 @@ impl Group {
         if let Some(member) = self.consensus.outdated_member(level, fx) {
             return fx.reply(id, Reply::Refused(Refusal::Outdated(member)));
         }
+
         self.proposals.note_id(id);
         let is_log_full = change.operation().is_some() && self.shards.is_log_full(&self.consensus.raft);
         if self.recovery.is_under_way() || self.proposals.is_full(fx.config) || is_log_full {
             return fx.reply(id, Reply::Refused(Refusal::Overloaded));
         }
-        if let Some(Err(error)) = change.operation().map(|operation| self.shards.check_replicas(operation)) {
+        if let Some(operation) = change.operation()
+            && let Err(error) = self.shards.check_replicas(operation)
+        {
             return fx.reply(id, Reply::ShardError(error));
         }
         let waits =
@@ -346,6 +350,7 @@ impl Group {
         if waits && self.proposals.is_waiting_full(fx.config) {
             return fx.reply(id, Reply::Refused(Refusal::Overloaded));
         }
+
         self.proposals.add(cx, &self.consensus, id, change, fx);
         if waits {
             fx.note("change that waits for replicas", 1);
@@ -355,22 +360,27 @@ impl Group {
 
     /// The entry that the next change of this node would be, if no other node made any.
     fn next_entry(&self) -> Index {
-        Index(
-            self.consensus.applied().0
-                + (self.proposals.pending.len() - self.proposals.pending.held().0) as u64,
-        )
+        let pending = &self.proposals.pending;
+        let under_way = pending.len() - pending.held().count;
+        Index(self.consensus.applied().0 + under_way as u64)
     }
 
     /// Sends the changes whose replicas have caught up.
     fn release_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
-        let (first, shards) = (self.next_entry(), &self.shards);
-        let (mut entry, mut refused) = (first, Vec::new());
+        let shards = &self.shards;
+        let first = self.next_entry();
+        let mut entry = first;
+        let mut refused = Vec::new();
         self.proposals.pending.release(|sequence, envelope| {
             let change = Envelope::decode(envelope.clone()).expect("this node has encoded it").change;
             let operation = change.operation().expect("only operations wait");
-            refused.extend(shards.check_replicas(operation).err().map(|error| (sequence, error)));
+            if let Err(error) = shards.check_replicas(operation) {
+                refused.push((sequence, error));
+            }
             let is_free = !shards.must_wait(operation, entry);
-            entry.0 += u64::from(is_free);
+            if is_free {
+                entry.0 += 1;
+            }
             is_free
         });
         for (sequence, error) in refused {
@@ -401,6 +411,7 @@ impl Group {
             self.proposals.pending.remove(sequence);
         }
         self.advance_window(cx, fx);
+
         self.leases.apply(cx, applied.leases, applied.checkpoints);
         self.leases.promote(cx, &mut self.consensus, fx);
         self.members.configure(cx, &mut self.consensus, fx);
@@ -436,6 +447,7 @@ impl Group {
             leader: consensus.leader,
             is_log_large: shards.is_log_large(&consensus.raft),
         });
+
         if !self.recovery.is_under_way() {
             shards.tick(consensus, fx);
         }
@@ -468,10 +480,12 @@ impl Group {
         fx.timers.request = false;
         let limit = fx.config.request_time;
         let refused = Reply::Refused(Refusal::TimedOut { leader_known: self.consensus.leader.is_some() });
+
         for sequence in self.proposals.pending.expire(cx.now, limit) {
             fx.reply(RequestId(sequence), refused.clone());
         }
         self.advance_window(cx, fx);
+
         for read in self.consensus.reads.expire(cx.now, limit) {
             // Lease requests of this node's clients are answered below, others by their nodes.
             if let PendingRead::Query { id, .. } = read {
@@ -501,5 +515,16 @@ impl Group {
         {
             fx.arm_resend_timer();
         }
+    }
+}
+
+/// Sends a message of the replica. A request that the peer cannot get or read is answered at once
+/// in its place.
+fn send_repair(to: NodeId, message: RepairMessage, fx: &mut Fx<'_, '_>) {
+    let is_deliverable = fx.peers.is_connected(to) && fx.peers.reads(to, message.level());
+    if !is_deliverable && let Some(bounced) = message.bounce() {
+        fx.work(Job::RepairMessage { from: to, message: bounced });
+    } else {
+        fx.send(to, Message::Repair(message));
     }
 }

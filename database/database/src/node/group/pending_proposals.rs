@@ -17,8 +17,26 @@ pub struct PendingProposals {
     /// The bytes of all envelopes.
     bytes: usize,
     has_held_back: bool,
-    /// The number and the bytes of the proposals that wait for replicas.
-    held: (usize, usize),
+    held: Held,
+}
+
+/// The sums over the proposals that wait for replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Held {
+    pub count: usize,
+    pub bytes: usize,
+}
+
+impl Held {
+    fn add(&mut self, envelope: &Bytes) {
+        self.count += 1;
+        self.bytes += envelope.len();
+    }
+
+    fn remove(&mut self, envelope: &Bytes) {
+        self.count -= 1;
+        self.bytes -= envelope.len();
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -62,24 +80,23 @@ impl PendingProposals {
     pub fn hold(&mut self, sequence: u64) {
         if let Some(pending) = self.pending.get_mut(&sequence) {
             pending.is_held = true;
-            self.held = (self.held.0 + 1, self.held.1 + pending.envelope.len());
+            self.held.add(&pending.envelope);
         }
     }
 
     /// Releases the held proposals whose numbers and envelopes `is_free` accepts, the oldest first.
     pub fn release(&mut self, mut is_free: impl FnMut(u64, &Bytes) -> bool) {
-        let count = self.held.0;
-        for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.is_held).take(count)
-        {
+        let held = self.pending.iter_mut().filter(|(_, pending)| pending.is_held);
+        for (sequence, pending) in held.take(self.held.count) {
             if is_free(*sequence, &pending.envelope) {
                 pending.is_held = false;
-                self.held = (self.held.0 - 1, self.held.1 - pending.envelope.len());
+                self.held.remove(&pending.envelope);
             }
         }
     }
 
     /// The number and the bytes of the held proposals.
-    pub fn held(&self) -> (usize, usize) {
+    pub fn held(&self) -> Held {
         self.held
     }
 
@@ -92,7 +109,8 @@ impl PendingProposals {
     pub fn replace(&mut self, sequence: u64, envelope: Bytes) {
         if let Some(pending) = self.pending.get_mut(&sequence) {
             self.bytes = self.bytes - pending.envelope.len() + envelope.len();
-            (pending.envelope, pending.sent) = (envelope, None);
+            pending.envelope = envelope;
+            pending.sent = None;
         }
     }
 
@@ -101,7 +119,7 @@ impl PendingProposals {
         let Some(pending) = self.pending.remove(&sequence) else { return false };
         self.bytes -= pending.envelope.len();
         if pending.is_held {
-            self.held = (self.held.0 - 1, self.held.1 - pending.envelope.len());
+            self.held.remove(&pending.envelope);
         }
         true
     }
@@ -116,23 +134,25 @@ impl PendingProposals {
         resend_after: Option<Duration>,
         window_bytes: usize,
     ) -> Vec<(u64, Bytes)> {
-        let (mut due, mut bytes) = (Vec::new(), 0);
+        let mut due = Vec::new();
+        let mut bytes = 0;
         for (sequence, pending) in self.pending.iter_mut().filter(|(_, pending)| !pending.is_held) {
             if bytes >= window_bytes {
                 break;
             }
             bytes += pending.envelope.len();
-            let fresh = pending.sent.is_some_and(|sent| {
+            let is_fresh = pending.sent.is_some_and(|sent| {
                 sent.to == to
                     && sent.term == term
                     && resend_after.is_none_or(|resend_after| now.since(sent.at) < resend_after)
             });
-            if !fresh {
+            if !is_fresh {
                 pending.sent = Some(Sent { to, term, at: now });
                 due.push((*sequence, pending.envelope.clone()));
             }
         }
-        self.has_held_back = bytes + self.held.1 < self.bytes;
+
+        self.has_held_back = bytes + self.held.bytes < self.bytes;
         due
     }
 
@@ -150,12 +170,14 @@ impl PendingProposals {
     pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
         let old = self.ends().take_while(|(_, pending, _)| now.since(pending.since) >= limit);
         let held_back = old.filter(|(_, pending, end)| {
-            (pending.is_held || end - pending.envelope.len() >= window_bytes)
-                && pending.sent.is_none()
-                && !pending.may_take_effect
+            let start = end - pending.envelope.len();
+            let has_never_left = pending.sent.is_none() && !pending.may_take_effect;
+            (pending.is_held || start >= window_bytes) && has_never_left
         });
         let shed: Vec<u64> = held_back.map(|(sequence, ..)| sequence).collect();
-        shed.iter().for_each(|sequence| _ = self.remove(*sequence));
+        for sequence in &shed {
+            self.remove(*sequence);
+        }
         shed
     }
 
@@ -169,7 +191,9 @@ impl PendingProposals {
 
     /// Makes all proposals due, because the copies that were sent may be lost.
     pub fn forget_sent(&mut self) {
-        self.pending.values_mut().for_each(|pending| pending.sent = None);
+        for pending in self.pending.values_mut() {
+            pending.sent = None;
+        }
     }
 
     /// Records that the leader refused a copy. If `give_up` and no other copy can take effect,
@@ -198,7 +222,9 @@ impl PendingProposals {
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<u64> {
         let late = self.pending.iter().take_while(|(_, pending)| now.since(pending.since) >= limit);
         let late: Vec<u64> = late.map(|(sequence, _)| *sequence).collect();
-        late.iter().for_each(|sequence| _ = self.remove(*sequence));
+        for sequence in &late {
+            self.remove(*sequence);
+        }
         late
     }
 

@@ -17,12 +17,7 @@ use crate::Query;
 #[derive(Clone, Debug)]
 pub enum PendingRead {
     /// A client's read.
-    Query {
-        /// The client's request.
-        id: RequestId,
-        /// The query.
-        query: Query,
-    },
+    Query { id: RequestId, query: Query },
     /// A request about a lease, which this node answers as the leader.
     Lease(LeaseRequest),
 }
@@ -30,7 +25,6 @@ pub enum PendingRead {
 /// A request about a lease, as its leader receives it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaseRequest {
-    /// The lease.
     pub lease: LeaseId,
     /// The node of the client; may be this one.
     pub from: NodeId,
@@ -42,23 +36,36 @@ pub struct LeaseRequest {
     pub renew: bool,
 }
 
-type Since = (Mono, PendingRead);
+#[derive(Clone, Debug)]
+struct Waiting {
+    since: Mono,
+    read: PendingRead,
+}
+
+/// The reads that share one request for a read index.
+#[derive(Clone, Debug)]
+struct Round {
+    /// The id of that request to Raft.
+    id: RequestId,
+    reads: Vec<Waiting>,
+}
 
 /// The unanswered reads at one node.
 #[derive(Clone, Debug, Default)]
 pub struct PendingReads {
-    gathered: Vec<Since>,
+    /// Reads that wait for the next round.
+    gathered: Vec<Waiting>,
     /// The current round. Two at a time would each serve fewer reads: the throughput was a tenth
     /// lower with 64 clients.
-    round: Option<(RequestId, Vec<Since>)>,
+    round: Option<Round>,
     /// Reads with a read index, which the replica has not reached yet.
-    confirmed: BTreeMap<Index, Vec<Since>>,
+    confirmed: BTreeMap<Index, Vec<Waiting>>,
 }
 
 impl PendingReads {
     /// Adds a read to the next round.
     pub fn add(&mut self, read: PendingRead, now: Mono) {
-        self.gathered.push((now, read));
+        self.gathered.push(Waiting { since: now, read });
     }
 
     /// Begins a round for all reads that wait for one. Returns false if there are none, or if a
@@ -67,15 +74,15 @@ impl PendingReads {
         if self.gathered.is_empty() || self.round.is_some() {
             return false;
         }
-        self.round = Some((round, std::mem::take(&mut self.gathered)));
+        self.round = Some(Round { id: round, reads: std::mem::take(&mut self.gathered) });
         true
     }
 
     /// Adds the waiting reads to the current round, whose read index may be older than they are. A
     /// known bug, for tests only.
     pub(crate) fn join(&mut self) {
-        if let Some((_, reads)) = &mut self.round {
-            reads.append(&mut self.gathered);
+        if let Some(round) = &mut self.round {
+            round.reads.append(&mut self.gathered);
         }
     }
 
@@ -97,15 +104,15 @@ impl PendingReads {
     /// `applied`.
     pub fn ready(&mut self, applied: Index) -> Vec<PendingRead> {
         let reached = self.confirmed.extract_if(..=applied, |_, _| true);
-        reached.flat_map(|(_, reads)| reads).map(|(_, read)| read).collect()
+        reached.flat_map(|(_, reads)| reads).map(|waiting| waiting.read).collect()
     }
 
     /// Removes and returns the reads that have waited for `limit`.
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<PendingRead> {
         let mut expired = Vec::new();
         for reads in self.queues_mut() {
-            let late = reads.extract_if(.., |(since, _)| now.since(*since) >= limit);
-            expired.extend(late.map(|(_, read)| read));
+            let late = reads.extract_if(.., |waiting| now.since(waiting.since) >= limit);
+            expired.extend(late.map(|waiting| waiting.read));
         }
         self.confirmed.retain(|_, reads| !reads.is_empty());
         expired
@@ -113,9 +120,9 @@ impl PendingReads {
 
     /// When the oldest read was added.
     pub fn oldest(&self) -> Option<Mono> {
-        let round = self.round.iter().flat_map(|(_, reads)| reads);
+        let round = self.round.iter().flat_map(|round| &round.reads);
         let all = self.gathered.iter().chain(round).chain(self.confirmed.values().flatten());
-        all.map(|(since, _)| *since).min()
+        all.map(|waiting| waiting.since).min()
     }
 
     /// Whether any read waits for a round to begin.
@@ -125,16 +132,16 @@ impl PendingReads {
 
     /// The number of unanswered reads.
     pub fn len(&self) -> usize {
-        let round = self.round.as_ref().map_or(0, |(_, reads)| reads.len());
+        let round = self.round.as_ref().map_or(0, |round| round.reads.len());
         self.gathered.len() + round + self.confirmed.values().map(Vec::len).sum::<usize>()
     }
 
-    fn take_round(&mut self, round: RequestId) -> Option<Vec<Since>> {
-        self.round.take_if(|(id, _)| *id == round).map(|(_, reads)| reads)
+    fn take_round(&mut self, id: RequestId) -> Option<Vec<Waiting>> {
+        self.round.take_if(|round| round.id == id).map(|round| round.reads)
     }
 
-    fn queues_mut(&mut self) -> impl Iterator<Item = &mut Vec<Since>> {
-        let round = self.round.iter_mut().map(|(_, reads)| reads);
+    fn queues_mut(&mut self) -> impl Iterator<Item = &mut Vec<Waiting>> {
+        let round = self.round.iter_mut().map(|round| &mut round.reads);
         std::iter::once(&mut self.gathered).chain(round).chain(self.confirmed.values_mut())
     }
 }

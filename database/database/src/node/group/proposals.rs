@@ -65,8 +65,8 @@ impl Proposals {
     /// Whether further changes that would wait for their replicas are refused. Those of other shards
     /// keep half of the room.
     pub fn is_waiting_full(&self, config: &GroupConfig) -> bool {
-        let (count, bytes) = self.pending.held();
-        count >= config.proposals_max.div_ceil(2) || bytes >= config.pending_bytes_max() / 2
+        let held = self.pending.held();
+        held.count >= config.proposals_max.div_ceil(2) || held.bytes >= config.pending_bytes_max() / 2
     }
 
     /// Keeps a client's change until it is applied. [`Proposals::send`] sends it.
@@ -78,8 +78,8 @@ impl Proposals {
         change: Change,
         fx: &mut Fx<'_, '_>,
     ) {
-        let envelope =
-            Envelope::new((consensus.me, consensus.boot, id.0), self.pending.floor(id.0), change).encode();
+        let name = (consensus.me, consensus.boot, id.0);
+        let envelope = Envelope::new(name, self.pending.floor(id.0), change).encode();
         if fits_entry(fx.config, &envelope) {
             self.pending.add(id.0, envelope, cx.now);
         } else {
@@ -99,12 +99,14 @@ impl Proposals {
         let former = Envelope::decode(pending.clone()).expect("this node has encoded it");
         let encode =
             |decided| Envelope { change: Change::Decided(caller.clone(), decided), ..former }.encode();
+
         let mut envelope = encode(decided.clone());
         if !fits_entry(fx.config, &envelope) {
             // A decision that rests on more keys is outdated more often, but never wrong.
             decided.keys = vec![KeyRange::all()];
             envelope = encode(decided);
         }
+
         if fits_entry(fx.config, &envelope) {
             self.pending.replace(sequence, envelope);
         } else if !matches!(former.change, Change::Decided(..)) {
@@ -129,11 +131,12 @@ impl Proposals {
         }
         fx.arm_resend_timer();
         let Some(leader) = consensus.leader else { return };
+
         let leads = leader == consensus.me;
         // A proposal in this node's own log stays there for as long as the node leads.
-        let resend_after = resend_after.filter(|_| !leads);
-        let mut due =
-            self.pending.due(leader, consensus.term, cx.now, resend_after, fx.config.window_bytes(leads));
+        let resend_after = if leads { None } else { resend_after };
+        let window_bytes = fx.config.window_bytes(leads);
+        let mut due = self.pending.due(leader, consensus.term, cx.now, resend_after, window_bytes);
         due.retain_mut(|(sequence, envelope)| {
             // A member with an older program may have joined since it was accepted.
             let Some(readable) = consensus.readable_form(std::mem::take(envelope), fx) else {
@@ -141,28 +144,20 @@ impl Proposals {
                 return false;
             };
             *envelope = readable;
-            !leads || !members.inquire(cx, consensus, envelope, fx)
+            let is_held_back = leads && members.inquire(cx, consensus, envelope, fx);
+            !is_held_back
         });
         if due.is_empty() {
             return;
         }
+
         if leads {
             let (sequences, envelopes) = due.into_iter().unzip();
-            return consensus
-                .request(RaftRequest::Proposals(sequences), raft::Command::ProposeBatch(envelopes));
+            consensus.request(RaftRequest::Proposals(sequences), raft::Command::ProposeBatch(envelopes));
+        } else {
+            self.pending.mark_sent(due.iter().map(|(sequence, _)| *sequence));
+            forward(leader, due.into_iter().map(|(_, envelope)| envelope), fx);
         }
-        self.pending.mark_sent(due.iter().map(|(sequence, _)| *sequence));
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        for (_, envelope) in due {
-            if !batch.is_empty() && bytes + envelope.len() > fx.config.forward_bytes_max {
-                fx.send(leader, Message::Forward(std::mem::take(&mut batch)));
-                bytes = 0;
-            }
-            bytes += envelope.len();
-            batch.push(envelope);
-        }
-        fx.send(leader, Message::Forward(batch));
     }
 
     /// How long a forwarded change is waited for before it is sent again. Many bytes take longer,
@@ -205,7 +200,8 @@ impl Proposals {
         envelopes: Vec<Bytes>,
         fx: &mut Fx<'_, '_>,
     ) {
-        let (mut names, mut taken) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut taken = Vec::new();
         for bytes in envelopes {
             // An entry that cannot be decoded stops every replica, so it must not get into the log.
             let Some(envelope) = Envelope::decode(bytes.clone()) else {
@@ -224,15 +220,20 @@ impl Proposals {
                 fx.note("forwarded change that not every member reads", 1);
                 continue;
             };
+
             if envelope.origin == INTERNAL {
                 taken.push(bytes);
-            } else if self.forwarded.insert(envelope.name()) {
-                if !members.inquire(cx, consensus, &bytes, fx) {
-                    names.push(envelope.name());
-                    taken.push(bytes);
-                }
-            } else {
+                continue;
+            }
+            let is_first_copy = self.forwarded.insert(envelope.name());
+            if !is_first_copy {
                 fx.note("forwarded copy of what is under way", 1);
+                continue;
+            }
+            let is_held_back = members.inquire(cx, consensus, &bytes, fx);
+            if !is_held_back {
+                names.push(envelope.name());
+                taken.push(bytes);
             }
         }
         if !taken.is_empty() {
@@ -262,6 +263,21 @@ impl Proposals {
     }
 }
 
+/// Sends at least one envelope to the leader, in messages of a bounded size.
+fn forward(leader: NodeId, envelopes: impl Iterator<Item = Bytes>, fx: &mut Fx<'_, '_>) {
+    let mut batch = Vec::new();
+    let mut bytes = 0;
+    for envelope in envelopes {
+        if !batch.is_empty() && bytes + envelope.len() > fx.config.forward_bytes_max {
+            fx.send(leader, Message::Forward(std::mem::take(&mut batch)));
+            bytes = 0;
+        }
+        bytes += envelope.len();
+        batch.push(envelope);
+    }
+    fx.send(leader, Message::Forward(batch));
+}
+
 /// Whether Raft takes an envelope. It would refuse the whole batch of one that is too large.
 fn fits_entry(config: &GroupConfig, envelope: &Bytes) -> bool {
     envelope.len() <= config.raft.command_bytes_max
@@ -272,7 +288,7 @@ fn fits_entry(config: &GroupConfig, envelope: &Bytes) -> bool {
 fn can_be_from(config: &GroupConfig, from: NodeId, envelope: &Envelope) -> bool {
     let Envelope { origin, boot, sequence, floor, change } = envelope;
     let is_internal = *origin == INTERNAL && config.flaws.lessor_outlives_leadership;
-    let lasts = match change.operation() {
+    let lease_seconds = match change.operation() {
         Some(Operation::LeaseGrant { ttl_seconds, .. }) => *ttl_seconds,
         _ => 0,
     };
@@ -280,5 +296,5 @@ fn can_be_from(config: &GroupConfig, from: NodeId, envelope: &Envelope) -> bool 
         && *boot <= BOOTS_MAX
         && floor <= sequence
         && *sequence <= SEQUENCES_MAX
-        && (0..=LEASE_SECONDS_MAX).contains(&lasts)
+        && (0..=LEASE_SECONDS_MAX).contains(&lease_seconds)
 }

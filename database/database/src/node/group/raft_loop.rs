@@ -4,6 +4,7 @@
 //! Raft's outputs are queued. A step at that moment would put its outputs before the remaining ones
 //! of the last step.
 
+use bytes::Bytes;
 use synod_machine::{Context, Effects, Input, Machine, NodeId, RequestId};
 use synod_raft::{self as raft, PeerMessage, RaftNode, Role, Term};
 
@@ -35,6 +36,7 @@ impl Group {
                     RaftOutput::Reply(id, reply) => self.handle_raft_reply(cx, id, reply, fx),
                 }
             }
+
             let Group { consensus, shards, .. } = self;
             if consensus.inputs.is_empty() {
                 self.members.resume(cx, consensus, shards, &self.detector, fx);
@@ -42,28 +44,41 @@ impl Group {
             let Some(mut input) = consensus.inputs.pop_front() else {
                 return self.recovery.advance(consensus, fx);
             };
+
             if let Input::Command { id, command: raft::Command::ProposeBatch(batch) } = &mut input {
-                if consensus.is_backlogged(fx) {
-                    fx.note("proposal to a node that is backlogged", 1);
-                    self.handle_raft_reply(cx, *id, raft::Reply::Refused(raft::Refusal::Overloaded), fx);
-                    continue;
-                }
-                let dropped = self.reservations.validate(
-                    cx,
-                    consensus,
-                    shards.status(),
-                    &mut self.proposals.pending,
-                    batch,
-                    fx,
-                );
-                self.proposals.drop_forwarded(consensus, dropped);
-                if batch.is_empty() {
-                    consensus.take_request(*id);
+                let is_admitted = self.admit_batch(cx, *id, batch, fx);
+                if !is_admitted {
                     continue;
                 }
             }
             self.with_raft(fx, |raft, fx| raft.step(cx, input, fx));
         }
+    }
+
+    /// Takes the proposals that have to wait out of a batch. Returns whether Raft gets the rest.
+    /// Otherwise the request `id` is over.
+    fn admit_batch(
+        &mut self,
+        cx: &Context<'_>,
+        id: RequestId,
+        batch: &mut Vec<Bytes>,
+        fx: &mut Fx<'_, '_>,
+    ) -> bool {
+        if self.consensus.is_backlogged(fx) {
+            fx.note("proposal to a node that is backlogged", 1);
+            self.handle_raft_reply(cx, id, raft::Reply::Refused(raft::Refusal::Overloaded), fx);
+            return false;
+        }
+
+        let Group { consensus, shards, proposals, reservations, .. } = self;
+        let dropped =
+            reservations.validate(cx, consensus, shards.status(), &mut proposals.pending, batch, fx);
+        proposals.drop_forwarded(consensus, dropped);
+        if batch.is_empty() {
+            consensus.take_request(id);
+            return false;
+        }
+        true
     }
 
     /// Makes one step of Raft, whose outputs are queued. Earlier outputs must have been handled.
@@ -80,6 +95,7 @@ impl Group {
     fn detect(&mut self, cx: &Context<'_>, input: &Input<RaftNode>, fx: &mut Fx<'_, '_>) {
         let Group { consensus, detector, .. } = self;
         detector.observe(cx.now, input, &consensus.raft);
+
         let lacks_leader = consensus.raft.leader().is_none();
         let is_due = match input {
             Input::Fire(raft::Timer::Heartbeat)
@@ -94,6 +110,7 @@ impl Group {
         if !is_due {
             return;
         }
+
         if let Some(successor) = detector.review(cx, &consensus.raft, fx) {
             fx.note("hand-over", 1);
             consensus.request(RaftRequest::Untracked, raft::Command::Transfer(successor));
@@ -108,7 +125,7 @@ impl Group {
                 self.handle_committed(&entries);
                 fx.work(Job::Apply { boot: self.consensus.boot, entries });
             }
-            raft::Event::Role { role, term, leader } => self.handle_role(cx, (role, term, leader), fx),
+            raft::Event::Role { role, term, leader } => self.handle_role(cx, role, term, leader, fx),
             raft::Event::Established { index, .. } => {
                 consensus.established = Some(index);
                 self.leases.promote(cx, consensus, fx);
@@ -118,11 +135,8 @@ impl Group {
                 consensus.skip_to(point.index);
                 // A snapshot of a divided keyspace brings the replica further.
                 let is_divided = consensus.level() >= Level::SHARDS;
-                consensus.set_applied(if is_divided {
-                    consensus.applied().max(point.index)
-                } else {
-                    point.index
-                });
+                let applied = if is_divided { consensus.applied().max(point.index) } else { point.index };
+                consensus.set_applied(applied);
                 self.release_reads(cx, fx);
             }
             raft::Event::Configured(configuration) => fx.emit(Event::Configured(configuration)),
@@ -146,24 +160,34 @@ impl Group {
     fn handle_role(
         &mut self,
         cx: &Context<'_>,
-        (role, term, leader): (Role, Term, Option<NodeId>),
+        role: Role,
+        term: Term,
+        raft_leader: Option<NodeId>,
         fx: &mut Fx<'_, '_>,
     ) {
         let consensus = &mut self.consensus;
         assert!(term >= consensus.term, "expected at least {}, found {term}", consensus.term);
         self.detector.follow_role(cx.now, &consensus.raft, (role, consensus.leader));
-        // It may be the same leader: Raft has refused reads while it suspected that one.
-        let has_leader = leader.is_some();
+
         // An early suspicion may be false, and a true one brings a new leader soon. So clients lose
         // their leader only after an election timeout, or with the term.
         let led = consensus.role == Role::Leader;
         let is_early = consensus.raft.leader_silence(cx.now) < fx.config.raft.election_least;
         let is_suspected = is_early && term == consensus.term && role != Role::Leader && !led;
-        let leader = leader.or(consensus.leader.filter(|_| is_suspected));
-        let leader = leader.filter(|leader| *leader == consensus.me || !self.recovery.is_under_way());
-        let changed = (leader, term) != (consensus.leader, consensus.term);
-        (consensus.role, consensus.term, consensus.leader) = (role, term, leader);
-        if led && (role != Role::Leader || changed) {
+        let mut leader = raft_leader;
+        if leader.is_none() && is_suspected {
+            leader = consensus.leader;
+        }
+        // To its clients, a member that recovers has no other leader.
+        if self.recovery.is_under_way() && leader != Some(consensus.me) {
+            leader = None;
+        }
+
+        let has_changed = leader != consensus.leader || term != consensus.term;
+        consensus.role = role;
+        consensus.term = term;
+        consensus.leader = leader;
+        if led && (role != Role::Leader || has_changed) {
             consensus.established = None;
             self.proposals.step_down();
             self.members.step_down();
@@ -171,7 +195,9 @@ impl Group {
             self.leases.step_down(cx, consensus, fx);
         }
         fx.emit(Event::Role { role, term, leader });
-        if has_leader && leader.is_some() {
+
+        // It may be the same leader: Raft has refused reads while it suspected that one.
+        if raft_leader.is_some() && leader.is_some() {
             self.send_proposals(cx, None, fx);
             self.consensus.request_read_index(fx);
             self.leases.ask_leader_again(cx, &mut self.consensus, fx);

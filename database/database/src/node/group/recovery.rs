@@ -22,6 +22,7 @@ pub(in crate::node) struct Recovery {
 enum Stage {
     /// There is no recovery, or it is over.
     None,
+    /// Raft has not recovered yet, or the replica has not applied the barrier.
     CatchingUp,
     /// The replica has been asked for the last boot.
     Asked,
@@ -66,7 +67,8 @@ impl Recovery {
     /// Ends the member if the log has a change in its name that this life did not propose. Its
     /// result would be mistaken for the answer to a client that is waiting now.
     pub fn check_own_change(&mut self, own_boot: u64, boot: u64, has_known_sequence: bool) {
-        if !self.is_under_way() && (boot > own_boot || (boot == own_boot && !has_known_sequence)) {
+        let is_of_other_life = boot > own_boot || (boot == own_boot && !has_known_sequence);
+        if is_of_other_life && !self.is_under_way() {
             self.has_lost_data = true;
             exit_with(format!(
                 "expected changes of this member's start number {own_boot} or earlier ones in the log, found one of \

@@ -27,8 +27,8 @@ use crate::Level;
 use crate::auth::Caller;
 use crate::change::{Change, ChangeName, Envelope};
 use crate::decided::Decided;
-use crate::node::ShardStatus;
 use crate::node::effects::Fx;
+use crate::node::{GroupConfig, ShardStatus};
 use crate::session::INTERNAL;
 use crate::shard_map::SpanSet;
 
@@ -49,8 +49,9 @@ const CHECKED_ENTRIES_MAX: u64 = 8_192;
 pub(super) struct Reservations {
     /// The oldest first.
     held: Vec<Reservation>,
-    /// The last reservations whose time ran out, with their beginnings.
-    expired: VecDeque<(ChangeName, Mono)>,
+    /// The last reservations whose time ran out, the oldest first.
+    expired: VecDeque<Expired>,
+    /// The proposals that wait, in order. There are none without a reservation.
     deferred: Vec<Bytes>,
     /// The place in `deferred` of each of the leader's own proposals.
     own: BTreeMap<u64, usize>,
@@ -66,6 +67,12 @@ struct Reservation {
     decided: Box<Decided>,
     since: Mono,
     until: Mono,
+}
+
+struct Expired {
+    name: ChangeName,
+    /// When the reservation began.
+    since: Mono,
 }
 
 impl Reservations {
@@ -85,7 +92,8 @@ impl Reservations {
         let matters = |bytes: &Bytes| {
             Envelope::peek_level(bytes) == Level::SHARDS || (status.is_some() && !Envelope::is_put(bytes))
         };
-        if (self.held.is_empty() && !batch.iter().any(matters)) || consensus.raft.role() != Role::Leader {
+        let needs_check = !self.held.is_empty() || batch.iter().any(matters);
+        if !needs_check || consensus.raft.role() != Role::Leader {
             return dropped;
         }
         let mut taken: Vec<Envelope> = Vec::new();
@@ -99,9 +107,7 @@ impl Reservations {
                 }
                 if envelope.origin == consensus.me {
                     self.defer_own(pending, envelope.sequence, bytes);
-                } else if self.deferred.len() - self.own.len() < DEFERRED_MAX
-                    && self.forwarded_bytes < fx.config.window_bytes(true)
-                {
+                } else if self.has_room_for_forwarded(fx.config) {
                     self.forwarded_bytes += bytes.len();
                     self.deferred.push(bytes);
                 } else {
@@ -110,13 +116,12 @@ impl Reservations {
                 }
                 continue;
             }
+
             if let Change::Decided(caller, decided) = &mut envelope.change {
                 if is_current(&consensus.raft, status, name, caller, decided, &taken) {
                     self.release(consensus, name);
                 } else {
                     fx.note("decision outdated", 1);
-                    let took = self.reserved_at(name).map_or(Duration::ZERO, |since| cx.now.since(since));
-                    let until = cx.now + (took * 2).min(fx.config.request_time / 2).max(RESERVED_FOR);
                     // Its origin has just been at work on it, so it counts until its time is over.
                     if waited < fx.config.request_time {
                         self.reserve(Reservation {
@@ -124,7 +129,7 @@ impl Reservations {
                             caller: caller.clone(),
                             decided: decided.clone(),
                             since: cx.now,
-                            until,
+                            until: cx.now + self.time_for_next_attempt(cx.now, name, fx.config),
                         });
                     }
                     decided.is_outdated = true;
@@ -144,8 +149,12 @@ impl Reservations {
     /// Ends the reservations whose time is over.
     pub fn expire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, request_time: Duration) {
         self.waiting_since.retain(|_, since| cx.now.since(*since) < request_time * REMEMBERED_REQUEST_TIMES);
-        self.expired.extend(self.held.iter().filter(|it| it.until <= cx.now).map(|it| (it.name, it.since)));
-        self.expired.drain(..self.expired.len().saturating_sub(RESERVATIONS_MAX));
+
+        for reservation in self.held.iter().filter(|reservation| reservation.until <= cx.now) {
+            self.expired.push_back(Expired { name: reservation.name, since: reservation.since });
+        }
+        let surplus = self.expired.len().saturating_sub(RESERVATIONS_MAX);
+        self.expired.drain(..surplus);
         self.end(consensus, |reservation| reservation.until <= cx.now);
     }
 
@@ -154,26 +163,39 @@ impl Reservations {
         self.end(consensus, |reservation| reservation.name == name);
     }
 
+    fn has_room_for_forwarded(&self, config: &GroupConfig) -> bool {
+        let forwarded = self.deferred.len() - self.own.len();
+        forwarded < DEFERRED_MAX && self.forwarded_bytes < config.window_bytes(true)
+    }
+
+    /// For how long the keys of an outdated decision are reserved: twice as long as it has taken.
+    fn time_for_next_attempt(&self, now: Mono, name: ChangeName, config: &GroupConfig) -> Duration {
+        let took = self.reserved_at(name).map_or(Duration::ZERO, |since| now.since(since));
+        (took * 2).min(config.request_time / 2).max(RESERVED_FOR)
+    }
+
     /// The beginning of the last reservation of an operation, if it is remembered.
     fn reserved_at(&self, name: ChangeName) -> Option<Mono> {
-        let held = self.held.iter().map(|it| (it.name, it.since));
-        let mut all = held.chain(self.expired.iter().rev().copied());
-        all.find(|(other, _)| *other == name).map(|(_, since)| since)
+        if let Some(held) = self.held.iter().find(|held| held.name == name) {
+            return Some(held.since);
+        }
+        self.expired.iter().rfind(|expired| expired.name == name).map(|expired| expired.since)
     }
 
     fn must_wait(&self, envelope: &Envelope) -> bool {
         let name = envelope.name();
         let is_late_decision = matches!(envelope.change, Change::Decided(..))
             && self.held.iter().all(|reservation| reservation.name != name)
-            && self.expired.iter().any(|(other, _)| *other == name);
+            && self.expired.iter().any(|expired| expired.name == name);
         if is_late_decision {
             return false;
         }
+        if envelope.change.operation().is_none() || envelope.origin == INTERNAL {
+            return false;
+        }
+
         let mut older = self.held.iter().take_while(|reservation| reservation.name != name);
-        envelope.change.operation().is_some()
-            && envelope.origin != INTERNAL
-            && older
-                .any(|reservation| envelope.change.conflicts_with(&reservation.caller, &reservation.decided))
+        older.any(|reservation| envelope.change.conflicts_with(&reservation.caller, &reservation.decided))
     }
 
     /// Keeps the newest copy of a proposal, unless it has timed out. So the bound on pending
@@ -207,10 +229,12 @@ impl Reservations {
             waiting == 0 || !self.held.is_empty(),
             "expected a reservation for {waiting} changes, found none"
         );
+
         let ended = self.held.extract_if(.., |reservation| ends(reservation)).count();
         if ended > 0 && waiting > 0 {
             let deferred = std::mem::take(&mut self.deferred);
-            (self.own, self.forwarded_bytes) = Default::default();
+            self.own.clear();
+            self.forwarded_bytes = 0;
             let names = deferred.iter().filter_map(|bytes| Envelope::peek_name(bytes)).collect();
             consensus.request(RaftRequest::Forwarded(names), raft::Command::ProposeBatch(deferred));
         }
@@ -223,18 +247,34 @@ fn reservation_for(
     status: Option<&ShardStatus>,
     envelope: &Envelope,
 ) -> Option<Reservation> {
-    let operation = envelope.change.operation().filter(|it| matches!(it, Operation::Txn(_)))?;
-    let starts = &status.filter(|status| !status.skips_validation)?.starts;
-    let (rank, mut first) = (|key: &Bytes| starts.partition_point(|start| start <= key), None);
-    if operation.all_keys(&mut |key| *first.get_or_insert(rank(key)) == rank(key)) {
+    let operation = envelope.change.operation()?;
+    let status = status?;
+    if !matches!(operation, Operation::Txn(_)) || status.skips_validation {
+        return None;
+    }
+
+    // The rank of the shard that follows the one with a key.
+    let next_rank = |key: &Bytes| status.starts.partition_point(|start| start <= key);
+    let mut first = None;
+    let has_keys_of_one_shard = operation.all_keys(&mut |key| {
+        let rank = next_rank(key);
+        *first.get_or_insert(rank) == rank
+    });
+    if has_keys_of_one_shard {
         return None;
     }
     let keys: Vec<KeyRange> = operation.conditions().into_iter().map(|read| read.range).collect();
+    if keys.is_empty() {
+        return None;
+    }
+
     let steps = operation.steps(None);
     let named: SpanSet = steps.iter().map(Step::span).chain(keys.iter().map(KeyRange::span)).collect();
-    let (lowest, highest) = (named.spans().first()?, named.spans().last()?);
-    let next_shard = starts.get(rank(&lowest.start)).filter(|_| !keys.is_empty())?;
-    highest.end.as_ref().is_none_or(|end| next_shard < end).then(|| Reservation {
+    let lowest = named.spans().first()?;
+    let highest = named.spans().last()?;
+    let next_shard = status.starts.get(next_rank(&lowest.start))?;
+    let reaches_next_shard = highest.end.as_ref().is_none_or(|end| next_shard < end);
+    reaches_next_shard.then(|| Reservation {
         name: envelope.name(),
         caller: Caller::Nobody,
         decided: Box::new(Decided::awaited(operation.clone(), keys)),
@@ -255,7 +295,9 @@ fn is_current(
     if status.is_some_and(|status| status.skips_validation) {
         return true;
     }
-    let (log, last) = (raft.log(), raft.last_index());
+
+    let log = raft.log();
+    let last = raft.last_index();
     let ignores_users = status.is_some_and(|status| status.ignores_users);
     // Another copy of this proposal either had no effect, or makes this one void.
     let conflicts = |other: &Envelope| {
@@ -263,8 +305,9 @@ fn is_current(
             && other.change.conflicts_with(caller, decided)
             && !(ignores_users && other.change.operation().is_none())
     };
-    (log.base().index..=last).contains(&decided.read_at)
-        && last.0 - decided.read_at.0 <= CHECKED_ENTRIES_MAX
+    let can_be_checked = (log.base().index..=last).contains(&decided.read_at)
+        && last.0 - decided.read_at.0 <= CHECKED_ENTRIES_MAX;
+    can_be_checked
         && !earlier.iter().any(conflicts)
         && !log.range(decided.read_at, last).filter_map(Envelope::of).any(|other| conflicts(&other))
 }

@@ -14,8 +14,16 @@ use super::consensus::Consensus;
 #[derive(Default)]
 pub(super) struct ReusedLeases {
     last_read: Index,
-    /// The last unapplied revocation of each id, and whether a grant has followed any of them.
-    revoked: BTreeMap<LeaseId, (Index, bool)>,
+    /// The ids that have unapplied revocations.
+    revoked: BTreeMap<LeaseId, Revoked>,
+}
+
+#[derive(Default)]
+struct Revoked {
+    /// The entry of the last revocation.
+    index: Index,
+    /// Whether a grant has followed any of the revocations.
+    is_reused: bool,
 }
 
 impl ReusedLeases {
@@ -24,17 +32,22 @@ impl ReusedLeases {
         if leases.is_empty() {
             return Vec::new();
         }
-        self.revoked.retain(|_, (index, _)| *index > consensus.applied());
+
+        self.revoked.retain(|_, revoked| revoked.index > consensus.applied());
         for (index, change) in consensus.unapplied_changes_after(self.last_read) {
             self.last_read = index;
             match change.operation() {
-                Some(Operation::LeaseRevoke { id }) => self.revoked.entry(*id).or_default().0 = index,
+                Some(Operation::LeaseRevoke { id }) => self.revoked.entry(*id).or_default().index = index,
                 Some(Operation::LeaseGrant { id, .. }) => {
-                    self.revoked.entry(*id).and_modify(|(_, is_reused)| *is_reused = true);
+                    if let Some(revoked) = self.revoked.get_mut(id) {
+                        revoked.is_reused = true;
+                    }
                 }
                 _ => {}
             }
         }
-        leases.extract_if(.., |id| matches!(self.revoked.get(id), Some((_, true)))).collect()
+
+        let is_reused = |id: &mut LeaseId| self.revoked.get(id).is_some_and(|revoked| revoked.is_reused);
+        leases.extract_if(.., is_reused).collect()
     }
 }

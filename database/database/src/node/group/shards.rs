@@ -56,7 +56,7 @@ impl Shards {
 
     /// Takes a new status, and returns whether it is the first.
     pub fn take_status(&mut self, consensus: &mut Consensus, status: ShardStatus) -> bool {
-        let (divided, truncation) = (status.divided, status.truncation);
+        let ShardStatus { divided, truncation, .. } = status;
         self.limit_min = status.limits.iter().copied().min().unwrap_or_default();
         let Some(before) = self.status.replace(status) else { return true };
         assert!(
@@ -83,10 +83,10 @@ impl Shards {
 
     /// Whether an operation would be too far ahead of the replicas of its shards, at this entry.
     pub fn must_wait(&self, operation: &Operation, entry: Index) -> bool {
-        let Some(ShardStatus { starts, limits, .. }) = self.status().filter(|_| entry >= self.limit_min)
-        else {
+        let Some(ShardStatus { starts, limits, .. }) = self.status() else { return false };
+        if entry < self.limit_min {
             return false;
-        };
+        }
         operation.steps(None).iter().filter(|step| step.writes()).any(|step| {
             let span = step.span();
             let first = starts.partition_point(|start| *start <= span.start).saturating_sub(1);
@@ -101,9 +101,12 @@ impl Shards {
     pub fn tick(&mut self, consensus: &Consensus, fx: &mut Fx<'_, '_>) {
         let Some(status) = &self.status else { return };
         self.silent_for += status.tick;
+
+        // True at the first tick of each interval of reports.
         let is_due =
             self.silent_for.as_millis() % status.report_every.as_millis().max(1) < status.tick.as_millis();
-        if is_due && (status.report_every * 2..BUSY_FOR_MAX).contains(&self.silent_for) {
+        let is_busy = (status.report_every * 2..BUSY_FOR_MAX).contains(&self.silent_for);
+        if is_due && is_busy {
             for peer in consensus.raft.configuration().members().filter(|member| *member != consensus.me) {
                 fx.send(peer, Message::Shards(ShardMessages(ShardMessage::Busy.to_bytes())));
             }
@@ -130,7 +133,10 @@ impl Shards {
 
     /// Moves the end of a snapshot of the shared state back to the base of the log.
     pub fn backdate(&self, raft: &Raft, done: &mut raft::Done) {
-        let (raft::Done::Read { peer, point, .. }, Some(status)) = (done, &self.status) else { return };
+        let raft::Done::Read { peer, point, .. } = done else { return };
+        let Some(status) = &self.status else { return };
+
+        // All chunks of a transfer name the same end, although the base may have moved meanwhile.
         let begun = match raft.progress().and_then(|peers| peers.get(peer)).map(|peer| &peer.mode) {
             Some(Mode::Snapshot(transfer)) => transfer.point.clone(),
             _ => None,
@@ -148,7 +154,8 @@ impl Shards {
         action: &MembershipAction,
         observed: &Observed,
     ) -> bool {
-        let (MembershipAction::Remove(member), Some(status)) = (action, &self.status) else { return true };
+        let MembershipAction::Remove(member) = action else { return true };
+        let Some(status) = &self.status else { return true };
         let has_successor = |holders: &Holders| {
             !holders.replicas.contains(member)
                 || holders.complete.intersection(&observed.in_touch).any(|other| other != member)

@@ -30,8 +30,15 @@ pub(in crate::node) struct Votes {
     version: Index,
     /// The observers of that list.
     observers: BTreeSet<NodeId>,
-    /// The last move that this node proposed: the version that it named, and the time.
-    proposed: Option<(Index, Mono)>,
+    /// The last move that this node proposed.
+    proposed: Option<ProposedMove>,
+}
+
+#[derive(Clone, Copy)]
+struct ProposedMove {
+    /// The version of the list that it named.
+    version: Index,
+    at: Mono,
 }
 
 impl Votes {
@@ -47,7 +54,8 @@ impl Votes {
     }
 
     pub fn set_observers(&mut self, version: Index, observers: BTreeSet<NodeId>) {
-        (self.version, self.observers) = (version, observers);
+        self.version = version;
+        self.observers = observers;
     }
 
     pub fn is_observer(&self, member: NodeId) -> bool {
@@ -65,12 +73,14 @@ impl Votes {
         if self.observers.is_empty() || !consensus.leads_with_state() {
             return;
         }
-        let is_under_way = |(named, at)| named == self.version && cx.now.since(at) < fx.config.resend_after;
-        if self.proposed.is_some_and(is_under_way) {
+        let is_under_way = self.proposed.is_some_and(|proposed| {
+            proposed.version == self.version && cx.now.since(proposed.at) < fx.config.resend_after
+        });
+        if is_under_way {
             return;
         }
         let Some(change) = self.due_move(cx, fx.config, consensus, listed) else { return };
-        self.proposed = Some((self.version, cx.now));
+        self.proposed = Some(ProposedMove { version: self.version, at: cx.now });
         fx.note("move of a vote", 1);
         consensus.propose_internal(RaftRequest::Untracked, Change::Votes(Caller::Member, change));
     }
@@ -83,10 +93,12 @@ impl Votes {
         listed: &Configuration,
     ) -> Option<VoteChange> {
         let peers = consensus.raft.progress()?;
-        let (version, configured) = (self.version, consensus.raft.configuration());
+        let version = self.version;
+        let configured = consensus.raft.configuration();
         let silence = |peer: &Progress| cx.now.since(peer.heard);
         let mut voters = listed.voters.iter().filter_map(|id| Some((*id, peers.get(id)?)));
         let election = config.raft.election_most;
+
         if listed != configured {
             // Consensus gives no vote to a member that lags. So one that has failed right after it
             // was chosen would hold up all further changes of the members.
@@ -98,37 +110,51 @@ impl Votes {
                 to: self.best_observer(cx, config, consensus, listed),
             });
         }
+
         let to = self.best_observer(cx, config, consensus, listed)?;
+        let move_from = |from| Some(VoteChange::Move { version, from, to: Some(to) });
+        if listed.voters.len() < VOTERS_MAX {
+            return move_from(None);
+        }
+
         let limit = self.config.replace_after.max(election);
-        let silent =
-            voters.clone().filter(|(_, peer)| silence(peer) >= limit).min_by_key(|(_, peer)| peer.heard);
+        let silent = voters.clone().filter(|(_, peer)| silence(peer) >= limit);
+        if let Some((voter, _)) = silent.min_by_key(|(_, peer)| peer.heard) {
+            return move_from(Some(voter));
+        }
+
+        // An observer that is away gets only a free vote, or that of a silent member.
+        if self.away.contains(&to) {
+            return None;
+        }
         // A leader that is away hands over first, and its successor moves its vote.
-        let away = voters.clone().find(|(id, _)| self.away.contains(id));
-        let from = match silent.or(away) {
-            _ if listed.voters.len() < VOTERS_MAX => None,
-            _ if silent.is_none() && self.away.contains(&to) => return None,
-            Some((voter, _)) => Some(voter),
-            None => {
-                let is_crowded =
-                    |id: &NodeId| self.votes_in_zone(listed, *id) > self.votes_in_zone(listed, to) + 1;
-                let others = listed.voters.iter().copied().filter(|id| *id != consensus.me);
-                let crowded = others.filter(is_crowded).max_by_key(|id| self.votes_in_zone(listed, *id));
-                // A member that has not named a zone may be in any.
-                let are_known = listed.voters.iter().chain([&to]).all(|id| self.zones.contains_key(id));
-                Some(crowded.filter(|_| are_known && voters.all(|(_, peer)| is_in_touch(cx, config, peer)))?)
-            }
-        };
-        Some(VoteChange::Move { version, from, to: Some(to) })
+        if let Some((voter, _)) = voters.clone().find(|(id, _)| self.away.contains(id)) {
+            return move_from(Some(voter));
+        }
+
+        let crowded = self.crowded_voter(listed, consensus.me, to)?;
+        let are_all_in_touch = voters.all(|(_, peer)| is_in_touch(cx, config, peer));
+        if are_all_in_touch { move_from(Some(crowded)) } else { None }
+    }
+
+    /// A voter other than `me` whose zone has at least two votes more than that of an `observer`.
+    fn crowded_voter(&self, listed: &Configuration, me: NodeId, observer: NodeId) -> Option<NodeId> {
+        // A member that has not named a zone may be in any.
+        let are_zones_known = listed.voters.iter().chain([&observer]).all(|id| self.zones.contains_key(id));
+        if !are_zones_known {
+            return None;
+        }
+
+        let votes = |id: &NodeId| self.votes_in_zone(listed, *id);
+        let others = listed.voters.iter().copied().filter(|id| *id != me);
+        others.filter(|id| votes(id) > votes(&observer) + 1).max_by_key(votes)
     }
 
     /// The number of voters in a member's zone. A member without a zone is a zone by itself.
     fn votes_in_zone(&self, listed: &Configuration, member: NodeId) -> usize {
         let zone = self.zones.get(&member);
-        listed
-            .voters
-            .iter()
-            .filter(|id| **id == member || (zone.is_some() && self.zones.get(id) == zone))
-            .count()
+        let is_in_zone = |id: &&NodeId| **id == member || (zone.is_some() && self.zones.get(id) == zone);
+        listed.voters.iter().filter(is_in_zone).count()
     }
 
     /// Of the observers that are in touch and have nearly all of the log, one that is not away,
@@ -146,8 +172,10 @@ impl Votes {
         if self.config.ignores_log {
             return observers.min_by_key(|(_, peer)| peer.matched).map(|(id, _)| id);
         }
+
+        let established = consensus.established?;
         let recent = consensus.raft.last_index().0.saturating_sub(config.raft.promotion_lag_entries_max);
-        let needed = Index(recent).max(self.version).max(consensus.established?);
+        let needed = Index(recent).max(self.version).max(established);
         let is_ready = |peer: &Progress| {
             is_in_touch(cx, config, peer) && peer.matched >= needed && !matches!(peer.mode, Mode::Snapshot(_))
         };
@@ -180,6 +208,8 @@ pub(super) fn preparation(
         MembershipAction::Promote(id) => members > VOTERS_MAX && observed.in_sync.contains(id),
         _ => false,
     };
-    (needs_level && consensus.level() < Level::OBSERVERS && consensus.may_write(Level::OBSERVERS, fx))
-        .then(|| Change::Votes(Caller::Member, VoteChange::Begin))
+
+    let raises_level =
+        needs_level && consensus.level() < Level::OBSERVERS && consensus.may_write(Level::OBSERVERS, fx);
+    raises_level.then(|| Change::Votes(Caller::Member, VoteChange::Begin))
 }
