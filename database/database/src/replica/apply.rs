@@ -7,7 +7,7 @@ use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{Operation, Revision};
 
 use super::base::{Base, reply_to_watches};
-use super::batch::{Batch, RevisionEvents};
+use super::batch::{AbandonedRange, Batch, RevisionEvents};
 use super::sharding::Sharding;
 use super::state::{Damaged, State};
 use crate::Level;
@@ -26,7 +26,8 @@ pub(super) fn apply<K: Kv>(
     out: &mut Output<Node>,
 ) {
     let state = &mut base.state;
-    if std::mem::replace(&mut state.boot, boot) != boot {
+    if state.boot != boot {
+        state.boot = boot;
         state.report_list(out);
         state.report_phase(out);
         let recorded = state.recorded_leases();
@@ -35,33 +36,30 @@ pub(super) fn apply<K: Kv>(
         }
     }
     if let Some(stalled) = &mut base.impairment.stalled {
-        return stalled.extend(entries);
+        stalled.extend(entries);
+        return;
     }
-    let (applied, again) = (state.point.index, state.config.flaws.apply_again_after_restart);
-    let mut entries = entries.into_iter().filter(|entry| entry.index > applied || again).peekable();
+
+    let applied = state.point.index;
+    let applies_again = state.config.flaws.apply_again_after_restart;
+    let mut entries = entries.into_iter().filter(|entry| entry.index > applied || applies_again).peekable();
     while let Some(first) = entries.next() {
-        if base.state.owes_abandoned {
-            sharding.copies.abandon(&Span::ALL);
-            base.state.hold_abandoned();
-        }
-        if base.state.owes_abandoned
-            || (is_blocked_compaction(&base.state, &first) && base.send_deferred_events(out).is_err())
-        {
+        if prepare_batch(base, sharding, &first, out).is_err() {
             base.impairment.stalled = Some([first].into_iter().chain(entries).collect());
             return;
         }
-        let (published, list_version) = (base.state.store.revision(), base.state.cluster.list_version());
+
+        let published = base.state.store.revision();
+        let list_version = base.state.cluster.list_version();
         let mut batch = Batch { is_watched: base.hub.has_watches(), ..Batch::default() };
         let mut result = apply_entry(base, sharding, first, &mut batch);
-        // A batch ends before a compaction that could remove events which watches still need.
-        while let Some(entry) = entries.next_if(|entry| {
-            result.is_ok()
-                && batch.abandoned.is_none()
-                && !(batch.is_watched && is_blocked_compaction(&base.state, entry))
-        }) {
+        while result.is_ok()
+            && let Some(entry) = entries.next_if(|entry| may_join(&base.state, &batch, entry))
+        {
             result = apply_entry(base, sharding, entry, &mut batch);
         }
         finish_batch(base, sharding, batch, published, list_version, out);
+
         if let Err(entry) = result {
             base.impairment.stalled = Some([entry].into_iter().chain(entries).collect());
             return;
@@ -74,6 +72,32 @@ pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &m
     if let Some(entries) = sharding.copies.end_pause() {
         apply(base, sharding, base.state.boot, entries, out);
     }
+}
+
+/// Does the work that has to come before the `first` entry of a batch.
+fn prepare_batch<K: Kv>(
+    base: &mut Base<K>,
+    sharding: &mut Sharding,
+    first: &Entry,
+    out: &mut Output<Node>,
+) -> Result<(), Damaged> {
+    if base.state.owes_abandoned {
+        sharding.copies.abandon(&Span::ALL);
+        base.state.hold_abandoned();
+        if base.state.owes_abandoned {
+            return Err(Damaged);
+        }
+    }
+    if is_blocked_compaction(&base.state, first) {
+        base.send_deferred_events(out)?;
+    }
+    Ok(())
+}
+
+/// Whether a batch takes this further entry. It ends after an entry that has given up a range, and
+/// before a compaction that could remove events which watches still need.
+fn may_join<K: Kv>(state: &State<K>, batch: &Batch, entry: &Entry) -> bool {
+    batch.abandoned.is_none() && !(batch.is_watched && is_blocked_compaction(state, entry))
 }
 
 /// Whether an entry is a compaction, while range tombstones have events that are not written.
@@ -93,15 +117,18 @@ fn apply_entry<K: Kv>(
     entry: Entry,
     batch: &mut Batch,
 ) -> Result<(), Entry> {
-    let (Entry { term, index, payload }, state) = (entry, &mut base.state);
+    let Entry { term, index, payload } = entry;
+    let state = &mut base.state;
     let SnapshotMeta { index: last, term: last_term, .. } = state.point;
     assert!(
         (index == last.next() && term >= last_term) || state.config.flaws.apply_again_after_restart,
         "expected {} to be applied next, of {last_term} or later, found {index} of {term}",
         last.next()
     );
+
     base.persistence.entries += 1;
-    (state.point.index, state.point.term) = (index, term);
+    state.point.index = index;
+    state.point.term = term;
     match payload {
         Payload::Noop => {}
         Payload::Configuration(configuration) => {
@@ -109,10 +136,12 @@ fn apply_entry<K: Kv>(
             state.cluster.members_changed += 1;
         }
         Payload::Command(bytes) => {
-            let (answered, level) = (batch.applied.sequences.len(), state.cluster.own.level);
+            let answered = batch.applied.sequences.len();
+            let level = state.cluster.own.level;
             if apply_command(base, sharding, index, &bytes, batch).is_err() {
                 let state = &mut base.state;
-                (state.point.index, state.point.term) = (last, last_term);
+                state.point.index = last;
+                state.point.term = last_term;
                 state.cluster.own.level = level;
                 batch.applied.sequences.truncate(answered);
                 return Err(Entry { term, index, payload: Payload::Command(bytes) });
@@ -129,7 +158,8 @@ fn apply_command<K: Kv>(
     bytes: &Bytes,
     batch: &mut Batch,
 ) -> Result<(), Damaged> {
-    let (size, state) = (bytes.len(), &mut base.state);
+    let state = &mut base.state;
+    let size = bytes.len();
     base.persistence.bytes += size;
     let level = Envelope::peek_level(bytes);
     if level > Level::NEWEST {
@@ -141,14 +171,18 @@ fn apply_command<K: Kv>(
         // Persist soon, so that an older program refuses the store at its start.
         base.persistence.entries = state.config.persist_entries;
     }
+
     // A compaction and a new lease belong to the state that all members share.
-    let is_shared = |it: &Operation| matches!(it, Operation::Compact { .. } | Operation::LeaseGrant { .. });
-    if state.map.is_divided() && envelope.change.operation().is_some_and(|it| !is_shared(it)) {
+    let is_on_keys = |operation: &Operation| {
+        !matches!(operation, Operation::Compact { .. } | Operation::LeaseGrant { .. })
+    };
+    if state.map.is_divided() && envelope.change.operation().is_some_and(is_on_keys) {
         return sharding.apply(base, index, size, envelope, batch);
     }
     if !state.sessions.is_new(&envelope) {
         return Ok(());
     }
+
     let Envelope { origin, boot, sequence, .. } = envelope;
     let reply = state.change(index, envelope, batch)?;
     if state.map.is_divided() && state.map.version == index {
@@ -177,23 +211,29 @@ fn finish_batch<K: Kv>(
     base.state.flush();
     // Replies follow the flush: a client must be able to read the revision in its reply.
     out.replies.extend(batch.replies);
-    let (revision, mut outputs, mut unblocked) = (base.state.store.revision(), HubOutput::new(), Vec::new());
-    if let Some((span, before)) = &batch.abandoned {
+
+    // Watches end where keys or their history are gone.
+    let revision = base.state.store.revision();
+    let mut outputs = HubOutput::new();
+    let mut unblocked = Vec::new();
+    if let Some(AbandonedRange { span, revision_before }) = &batch.abandoned {
         sharding.copies.abandon(span);
         unblocked = base.hub.cancel_within(span, revision, revision, &mut outputs);
-        sharding.watches.skip_to(&mut base.hub, *before, revision);
+        sharding.watches.skip_to(&mut base.hub, *revision_before, revision);
     }
     for span in base.state.store.take_broken_history() {
         unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
         base.impairment.given_up += 1;
         base.impairment.last_given_up = Some(span);
     }
+
     if base.state.map.is_divided() {
         sharding.watches.sort(base, published);
         // A leader judges removals by the map that it has when the entry is applied.
         base.reports.report_status(&base.state, out);
         out.done.extend(batch.denied.into_iter().map(Done::Denied));
     }
+
     for (revision, events) in &batch.revisions {
         match events {
             RevisionEvents::Now { events, .. } => base.hub.publish(*revision, events, &mut outputs),
@@ -201,11 +241,14 @@ fn finish_batch<K: Kv>(
         }
     }
     // Progress vouches for all earlier events, so it follows those of the batch.
-    unblocked.into_iter().for_each(|stream| base.hub.answer_progress(stream, revision, &mut outputs));
+    for stream in unblocked {
+        base.hub.answer_progress(stream, revision, &mut outputs);
+    }
     reply_to_watches(outputs, out);
     if base.may_catch_up() {
         base.missed_runs += batch.revisions.len();
     }
+
     // The list comes first: a leader acts on the list that it has when the entry is applied.
     if base.state.cluster.list_version() != list_version {
         base.state.report_list(out);
@@ -214,6 +257,7 @@ fn finish_batch<K: Kv>(
         base.state.report_phase(out);
     }
     out.done(Done::Applied(Applied { index: base.state.point.index, ..batch.applied }));
+
     base.note_persisted(out);
     if base.persistence.is_due(&base.state.config) {
         base.begin_persist(out);

@@ -11,7 +11,7 @@ use super::ReplicaConfig;
 use super::impairment::{Impairment, PatientHistory};
 use super::persistence::{Persisted, Persistence};
 use super::reports::Reports;
-use super::state::{Damaged, State, expect_engine, unless_damaged};
+use super::state::{Damaged, PersistedKeys, State, expect_engine, unless_damaged};
 use crate::node::{Done, Node, Reply};
 use crate::shard_map::Shard;
 use crate::watch::{Hub, HubOutput, WatchControl};
@@ -21,6 +21,10 @@ const CATCH_UP_PAGES_MAX: usize = 64;
 /// A step that expands a range tombstone counts as this number of steps: it writes keys, and
 /// possibly their versions, while other steps only remove entries.
 const EXPANSION_STEPS: usize = 8;
+/// A step of a catch-up reads so many further pages for each run of events that it has missed.
+const PAGES_PER_MISSED_RUN: usize = 2;
+/// In a divided keyspace, a persist is due after the log's bound divided by this, at the latest.
+const LOG_BYTES_DIVISOR: usize = 16;
 
 pub(super) struct Base<K: Kv> {
     pub state: State<K>,
@@ -53,7 +57,7 @@ impl<K: Kv> Base<K> {
     pub fn persist(&mut self, out: &mut Output<Node>) {
         expect_engine(self.state.store.persist());
         self.persistence.settle();
-        self.report_persisted((self.state.point.clone(), self.state.holdings.held().clone()), out);
+        self.report_persisted(Persisted::of(&self.state), out);
     }
 
     /// Requests that the engine makes everything so far durable, without waiting.
@@ -74,13 +78,13 @@ impl<K: Kv> Base<K> {
     pub fn persist_holdings(&mut self, out: &mut Output<Node>) {
         self.note_persisted(out);
         let State { config, map, holdings, .. } = &self.state;
-        let (index, held) = &holdings.persisted;
-        let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / 16);
+        let persisted = &holdings.persisted;
+        let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
         // The truncation point may pass a new copy before the leader has counted it.
         let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
-        let is_due = *index < map.planned
-            || (*index < map.truncation && map.shards.iter().any(is_awaited))
-            || held != holdings.held()
+        let is_due = persisted.index < map.planned
+            || (persisted.index < map.truncation && map.shards.iter().any(is_awaited))
+            || persisted.held != *holdings.held()
             || self.persistence.entries >= config.persist_entries
             || self.persistence.bytes > bytes_max;
         if is_due && !self.persistence.is_under_way() {
@@ -107,12 +111,15 @@ impl<K: Kv> Base<K> {
     pub fn sweep(&mut self, out: &mut Output<Node>) -> bool {
         let State { store, config, compacting, .. } = &mut self.state;
         let had_tombstones = store.has_range_tombstones();
+
         store.set_tolerance(self.impairment.tolerance);
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
-        *compacting = self.impairment.upkeep(store.compact_step(changes)) != Some(Sweep::Done);
+        let sweep = self.impairment.upkeep(store.compact_step(changes));
+        *compacting = sweep != Some(Sweep::Done);
         store.set_tolerance(Tolerance::Strict);
         // The watches of a large deletion wait for its history, and learn of a break there.
         store.take_broken_history();
+
         let steps = if had_tombstones { EXPANSION_STEPS } else { 1 };
         self.persistence.add_sweep_step(changes.saturating_mul(steps));
         if self.persistence.is_due_after_sweep(config) {
@@ -154,10 +161,15 @@ impl<K: Kv> Base<K> {
 
     /// Feeds the watches that are behind some history. Returns whether there is more.
     pub fn catch_up_watches(&mut self, out: &mut Output<Node>) -> bool {
-        let (view, waits) = (self.state.store.view(), !self.impairment.is_lost);
-        let (history, mut outputs) =
-            (PatientHistory { view, waits, has_met_damage: Cell::default() }, HubOutput::new());
-        let pages = (1 + 2 * std::mem::take(&mut self.missed_runs)).min(CATCH_UP_PAGES_MAX);
+        let history = PatientHistory {
+            view: self.state.store.view(),
+            waits: !self.impairment.is_lost,
+            has_met_damage: Cell::default(),
+        };
+        let missed_runs = std::mem::take(&mut self.missed_runs);
+        let pages = (1 + PAGES_PER_MISSED_RUN * missed_runs).min(CATCH_UP_PAGES_MAX);
+
+        let mut outputs = HubOutput::new();
         let has_more = self.hub.catch_up(&history, pages, &mut outputs);
         self.impairment.pauses_watches =
             history.has_met_damage.get() && !has_more && self.hub.wants_history();
@@ -178,11 +190,12 @@ impl<K: Kv> Base<K> {
         Ok(())
     }
 
-    fn report_persisted(&mut self, (point, held): Persisted, out: &mut Output<Node>) {
+    fn report_persisted(&mut self, Persisted { point, held }: Persisted, out: &mut Output<Node>) {
         let State { map, holdings, outcomes, .. } = &mut self.state;
         outcomes.forget_through(point.index);
-        let (index, held_before) = std::mem::replace(&mut holdings.persisted, (point.index, held));
-        if index < map.planned || held_before != holdings.persisted.1 {
+        let before = std::mem::replace(&mut holdings.persisted, PersistedKeys { index: point.index, held });
+
+        if before.index < map.planned || before.held != holdings.persisted.held {
             self.reports.report_soon();
         }
         self.reports.review_status();

@@ -23,12 +23,19 @@ pub(super) struct Batch {
     pub replies: Vec<(RequestId, Reply)>,
     /// The transactions on a divided keyspace whose callers lacked a permission.
     pub denied: Vec<ChangeName>,
-    /// The range that the last entry has given up, and the revision before that entry.
-    pub abandoned: Option<(Span, Revision)>,
+    /// The range that the last entry has given up. No further entry joins the batch then.
+    pub abandoned: Option<AbandonedRange>,
     /// Whether the move from another cluster has a new phase.
     pub has_new_phase: bool,
     /// Whether a new copy of that cluster has replaced the store, which is durable at once.
     pub has_emptied_store: bool,
+}
+
+/// Keys whose history an entry has cut off, so that their watches have to end.
+pub(super) struct AbandonedRange {
+    pub span: Span,
+    /// The store's revision before that entry.
+    pub revision_before: Revision,
 }
 
 /// The changes of a run of revisions, for watches.
@@ -62,7 +69,8 @@ impl Batch {
             Some((last, RevisionEvents::Now { events: run, bytes: run_bytes }))
                 if run.len() + events.len() <= RUN_EVENTS_MAX && *run_bytes + bytes <= RUN_BYTES_MAX =>
             {
-                (*last, *run_bytes) = (revision, *run_bytes + bytes);
+                *last = revision;
+                *run_bytes += bytes;
                 run.extend(events);
             }
             _ => self.revisions.push((revision, RevisionEvents::Now { events, bytes })),

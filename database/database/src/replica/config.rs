@@ -20,7 +20,7 @@ pub struct ReplicaConfig {
     /// The number of applied entries after which the engine is requested to make them durable.
     /// Until then the log keeps them.
     pub persist_entries: u64,
-    /// The same limit in bytes of entries.
+    /// The bytes of applied entries after which the engine is requested to make them durable.
     pub persist_bytes: usize,
     /// The number of compacted changes that one idle step removes.
     pub compact_step_changes: usize,

@@ -48,14 +48,15 @@ impl Survivor {
         committed: EntryId,
     ) -> Result<Option<Survivor>, StoreError> {
         let point = view.meta(META_POINT)?.and_then(metadata::decode_point);
-        Ok(point.zip(held_keys_of(view)?).map(|((point, _), held)| {
-            // After a snapshot of the shared state, the store is ahead of the log.
-            let committed = if point.index > committed.index { point.last_included() } else { committed };
-            Survivor { term, committed, applied: point.index, held }
-        }))
+        let held = held_keys_of(view)?;
+        let Some(((point, _), held)) = point.zip(held) else { return Ok(None) };
+
+        // After a snapshot of the shared state, the store is ahead of the log.
+        let committed = if point.index > committed.index { point.last_included() } else { committed };
+        Ok(Some(Survivor { term, committed, applied: point.index, held }))
     }
 
-    /// The binary form.
+    /// The binary form, which [`Survivor::decoded`] reads.
     pub fn encoded(&self) -> Vec<u8> {
         self.to_bytes().into()
     }
@@ -78,7 +79,7 @@ pub enum ForceRefusal {
     ShardMissing {
         /// The number of the shard, from 1.
         shard: usize,
-        /// Its replicas.
+        /// The members that the map names as its replicas.
         replicas: BTreeSet<NodeId>,
     },
 }
@@ -96,20 +97,25 @@ pub(super) fn check<K: Kv>(
     if voters.iter().filter(|voter| survivors.contains_key(voter)).count() > voters.len() / 2 {
         return Err(ForceRefusal::MajorityRuns);
     }
+
     let has = |id: EntryId| id.index <= state.point.index || tail.iter().any(|entry| entry.id() == id);
     let ahead = survivors.iter().filter(|(_, survivor)| !has(survivor.committed));
     if let Some((id, _)) = ahead.max_by_key(|(_, survivor)| survivor.committed.index) {
         return Err(ForceRefusal::Behind(*id));
     }
+
     let map = map_after(state, &tail, members);
+    if !map.is_divided() {
+        return Ok(());
+    }
     // A replica that lacks entries which have left the log can only copy them from another.
-    let base = if is_ahead_of(state, log_end(state, saved).0) { state.point.index } else { map.truncation };
+    let base = if is_ahead_of(state, last_entry(saved)) { state.point.index } else { map.truncation };
     let holds = |member: &NodeId, span: &Span| match survivors.get(member) {
         Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
         None => *member == state.config.me && state.holdings.held().covers(span),
     };
     let is_missing = |(span, shard): (Span, &Shard)| !shard.replicas.iter().any(|id| holds(id, &span));
-    match map.iter().position(is_missing).filter(|_| map.is_divided()) {
+    match map.iter().position(is_missing) {
         Some(rank) => {
             Err(ForceRefusal::ShardMissing { shard: rank + 1, replicas: map.shards[rank].replicas.clone() })
         }
@@ -120,11 +126,16 @@ pub(super) fn check<K: Kv>(
 /// The shard map after further entries. A change that does not fit has no effect here, as when
 /// it is applied.
 fn map_after<K: Kv>(state: &State<K>, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
-    let (mut map, mut list) = (state.map.clone(), state.cluster.list().cloned());
-    for (index, envelope) in entries.iter().filter_map(|it| Some((it.index, Envelope::of(it)?))) {
+    let mut map = state.map.clone();
+    let mut list = state.cluster.list().cloned();
+    for entry in entries {
+        let Some(envelope) = Envelope::of(entry) else { continue };
+        let index = entry.index;
         let learners_max = envelope.change.learners_max();
         match envelope.change {
-            Change::Shards(_, change) => _ = map.change(index, change, members),
+            Change::Shards(_, change) => {
+                let _ = map.change(index, change, members);
+            }
             // A member that is about to be removed gives its shards up, although it still runs.
             Change::Membership(_, change) | Change::FurtherLearner { change, .. }
                 if map.is_divided() && map.check(&change.action).is_ok() =>
@@ -162,16 +173,15 @@ pub fn last_entry(saved: &[Write]) -> EntryId {
     last
 }
 
-/// The last entry of a log, and the last term that the member has seen.
-fn log_end<K: Kv>(state: &State<K>, saved: &[Write]) -> (EntryId, Term) {
-    let last = last_entry(saved);
-    let mut term = state.point.term.max(last.term);
+/// The last term that the member has seen, in its store or in its log.
+fn last_term<K: Kv>(state: &State<K>, saved: &[Write]) -> Term {
+    let mut term = state.point.term.max(last_entry(saved).term);
     for write in saved.iter().filter_map(Write::of_raft) {
         if let raft::Write::Vote { term: voted, .. } = write {
             term = term.max(*voted);
         }
     }
-    (last, term)
+    term
 }
 
 /// Whether the store has entries that a log with this end lacks, or has in place of older ones.
@@ -186,14 +196,21 @@ pub(super) fn writes<K: Kv>(
     members: BTreeMap<NodeId, ListedMember>,
     survivors: &BTreeMap<NodeId, Survivor>,
 ) -> (Vec<Write>, EntryId) {
-    let ((mut last, term), mut writes) = (log_end(state, saved), Vec::new());
+    let mut writes = Vec::new();
+    let mut last = last_entry(saved);
     // A log has no base if the first start was never durable.
-    if is_ahead_of(state, last) || !saved.iter().any(|write| matches!(write, Write::Raft(_))) {
+    let has_base = saved.iter().any(|write| matches!(write, Write::Raft(_)));
+    if is_ahead_of(state, last) || !has_base {
         last = state.point.last_included();
         writes.push(raft::Write::Reset(state.point.clone()));
     }
-    let term = Term(survivors.values().map(|survivor| survivor.term).fold(term, Ord::max).0 + 1);
-    let (me, staying) = (state.config.me, survivors.keys().copied().collect::<BTreeSet<_>>());
+
+    let seen = survivors.values().map(|survivor| survivor.term).fold(last_term(state, saved), Ord::max);
+    let term = Term(seen.0 + 1);
+
+    // One entry changes the configuration of consensus, and the next the list of members.
+    let me = state.config.me;
+    let staying: BTreeSet<NodeId> = survivors.keys().copied().collect();
     let configuration = raft::Configuration { learners: staying.clone(), ..raft::Configuration::of([me]) };
     let observed = Observed { in_touch: staying, ..Observed::default() };
     let change = MembershipChange { founders: members, observed, action: MembershipAction::Retain(me) };
@@ -203,6 +220,7 @@ pub(super) fn writes<K: Kv>(
     let indexed = payloads.into_iter().zip(last.index.0 + 1..);
     let entries: Vec<Entry> =
         indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
+
     let last = entries[1].id();
     writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
     (writes.into_iter().map(Write::Raft).collect(), last)

@@ -18,7 +18,7 @@ pub(super) struct Impairment {
     pub members: Option<Configuration>,
     /// A sweep or a count has met damage, and waits for the next progress of the repair.
     pub pauses_upkeep: bool,
-    /// The same for the watches that are behind.
+    /// The watches that are behind have met damage in the history, and wait for that progress too.
     pub pauses_watches: bool,
     /// What the work does without the data, once all members have been asked for it in vain.
     pub tolerance: Tolerance,
@@ -35,13 +35,18 @@ pub(super) struct Impairment {
 impl Impairment {
     /// The result of some upkeep; `None` if it has met damage.
     pub fn upkeep<T>(&mut self, result: Result<T, StoreError>) -> Option<T> {
-        unless_damaged(result).inspect_err(|_| self.pauses_upkeep = true).ok()
+        let result = unless_damaged(result);
+        if result.is_err() {
+            self.pauses_upkeep = true;
+        }
+        result.ok()
     }
 }
 
 /// A history in which damaged events are not there yet, for as long as a repair may bring them.
 pub(super) struct PatientHistory<S> {
     pub view: View<S>,
+    /// Whether a repair may still bring them. Otherwise damage is an error.
     pub waits: bool,
     pub has_met_damage: Cell<bool>,
 }

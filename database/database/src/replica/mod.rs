@@ -71,6 +71,9 @@ pub use self::replay::Replayed;
 pub use self::restore::{Founding, Importing, Repetition, Restored, Restoring};
 pub use self::tally::Tally;
 
+/// So many entries are applied again by the known bug `apply_again_after_restart`.
+const ENTRIES_APPLIED_AGAIN: u64 = 3;
+
 /// The state of the database at one node. It is the [`Worker`] of a [`Node`].
 ///
 /// Its work panics when the engine fails: a replica that cannot write must stop. Damage is no
@@ -80,7 +83,13 @@ pub struct Replica<K: Kv> {
     sharding: Box<Sharding>,
     snapshots: Snapshots<K>,
     repairs: Box<Repairs<K>>,
-    awaiting_compaction: Vec<(RequestId, Revision)>,
+    awaiting_compaction: Vec<AwaitedCompaction>,
+}
+
+/// A request that is answered when the history below a revision has been removed.
+struct AwaitedCompaction {
+    id: RequestId,
+    revision: Revision,
 }
 
 impl<K: Kv> Replica<K> {
@@ -148,9 +157,10 @@ impl<K: Kv> Replica<K> {
         let state = &self.base.state;
         let mut applied = state.point.clone();
         if state.config.flaws.apply_again_after_restart {
-            applied.index = Index(applied.index.0.saturating_sub(3));
+            applied.index = Index(applied.index.0.saturating_sub(ENTRIES_APPLIED_AGAIN));
         }
-        let (level, boot) = (state.cluster.own.level, state.sessions.boot(self.node()));
+        let level = state.cluster.own.level;
+        let boot = state.sessions.boot(self.node());
         Ok(StartState { applied, leases: state.leases()?, level, boot })
     }
 
@@ -174,7 +184,7 @@ impl<K: Kv> Replica<K> {
         Ok(force::writes(&self.base.state, saved, members, survivors))
     }
 
-    /// The same without any check, and without survivors. A divided keyspace may lose keys.
+    /// As [`Replica::force`], without any check or survivor. A divided keyspace may lose keys.
     pub(crate) fn force_unchecked(
         &self,
         saved: &[Write],
@@ -188,12 +198,12 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.into_engine()
     }
 
-    /// The node of this replica.
+    /// The member whose clients this replica answers.
     pub fn node(&self) -> NodeId {
         self.base.state.config.me
     }
 
-    /// A view of the store.
+    /// A snapshot of the store for readers, which later entries do not change.
     pub fn view(&self) -> View<K::Snapshot> {
         self.base.state.store.view()
     }
@@ -223,7 +233,7 @@ impl<K: Kv> Replica<K> {
         &self.base.state.sessions
     }
 
-    /// The users and roles.
+    /// The users and roles as of the last applied entry.
     pub fn auth(&self) -> &AuthState {
         &self.base.state.auth
     }
@@ -234,7 +244,7 @@ impl<K: Kv> Replica<K> {
         &self.base.state.moving
     }
 
-    /// The cluster's own state.
+    /// The format level, the alarms and the comparison of replicas.
     pub fn cluster(&self) -> &ClusterState {
         &self.base.state.cluster.own
     }
@@ -300,7 +310,7 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.engine()
     }
 
-    /// The same.
+    /// The engine, for simulated damage that has to change it.
     #[doc(hidden)]
     pub fn engine_mut(&mut self) -> &mut K {
         self.base.state.store.engine_mut()
@@ -331,7 +341,7 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.take_swept_versions()
     }
 
-    /// The shard map.
+    /// The shards and their replicas as of the last applied entry.
     pub fn shard_map(&self) -> &ShardMap {
         &self.base.state.map
     }
@@ -348,8 +358,8 @@ impl<K: Kv> Replica<K> {
 
     /// The last entry that is durable in the store, and the keys that this member held there.
     pub fn persisted_keys(&self) -> (Index, &SpanSet) {
-        let (index, held) = &self.base.state.holdings.persisted;
-        (*index, held)
+        let persisted = &self.base.state.holdings.persisted;
+        (persisted.index, &persisted.held)
     }
 
     /// Whether the keys of shards that this member has given up are still being removed.
@@ -414,10 +424,11 @@ impl<K: Kv> Replica<K> {
     /// and returns the size of the next. So a driver with a clock can bound their time.
     #[doc(hidden)]
     pub fn limit_sweep(&mut self, changes_max: usize) -> Option<usize> {
-        self.base.may_sweep().then(|| {
-            self.base.sweep_changes_max = changes_max;
-            changes_max.min(self.base.state.config.compact_step_changes)
-        })
+        if !self.base.may_sweep() {
+            return None;
+        }
+        self.base.sweep_changes_max = changes_max;
+        Some(changes_max.min(self.base.state.config.compact_step_changes))
     }
 
     /// Changes [`ReplicaConfig::zone`].
@@ -477,9 +488,13 @@ impl<K: Kv> Replica<K> {
     #[doc(hidden)]
     pub fn fills(&self) -> BTreeMap<NodeId, u64> {
         let fill = |id| {
-            let load = self.base.reports.load_of(id).filter(|_| self.is_in_touch(id))?;
+            let load = self.base.reports.load_of(id)?;
+            if !self.is_in_touch(id) {
+                return None;
+            }
             let bytes = load.shards.iter().map(|(_, shard)| shard.bytes).fold(0, u64::saturating_add);
-            Some((id, bytes.saturating_mul(100).checked_div(load.quota_bytes)?))
+            let percent = bytes.saturating_mul(100).checked_div(load.quota_bytes)?;
+            Some((id, percent))
         };
         self.point().configuration.members().filter_map(fill).collect()
     }
@@ -497,7 +512,8 @@ impl<K: Kv> Replica<K> {
     /// Whether this member is a replica of a shard that it does not have on disk, and can expect to
     /// get from another replica. That is so after a lost disk, or after a long absence.
     pub fn is_restoring_shards(&self) -> bool {
-        let (me, (_, held)) = (self.node(), self.persisted_keys());
+        let me = self.node();
+        let (_, held) = self.persisted_keys();
         let mut own = self.shard_map().iter().filter(|(_, shard)| shard.replicas.contains(&me));
         own.any(|(span, shard)| {
             let may_hold = |id: &NodeId| self.report_of(*id).is_none_or(|report| report.held.covers(&span));
@@ -558,10 +574,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
                 sharding.reads.gather_page(&base.state, id, span, request, consistency, out);
             }
             Job::DoubtfulLeaseKeys { id, lease, caller, writes } => {
-                sharding.reads.gather_doubtful_keys(&base.state, id, lease, (caller, writes), out);
+                sharding.reads.gather_doubtful_keys(&base.state, id, lease, caller, writes, out);
             }
             Job::BackupPage { id, span, cursor, compacted, until } => {
-                sharding.backups.fetch(base, &mut sharding.calls, id, (span, cursor), (compacted, until))
+                sharding.backups.fetch(base, &mut sharding.calls, id, span, cursor, compacted, until)
             }
             Job::Watch { stream, control } => base.watch(stream, control, out),
             Job::WatchTaken { stream, outputs } => {
@@ -569,10 +585,14 @@ impl<K: Kv> Worker<Node> for Replica<K> {
                 base.hub.taken(stream, outputs)
             }
             Job::WatchClosed { stream } => base.hub.close(stream),
-            Job::AwaitCompaction { id, revision } => self.awaiting_compaction.push((id, revision)),
+            Job::AwaitCompaction { id, revision } => {
+                self.awaiting_compaction.push(AwaitedCompaction { id, revision })
+            }
             Job::Persist { id } => {
                 base.persist(out);
-                out.replies.extend(id.map(|id| (id, Reply::Completed)));
+                if let Some(id) = id {
+                    out.reply(id, Reply::Completed);
+                }
             }
             Job::Snapshot(job) => {
                 if matches!(job, synod_raft::Job::Install { .. }) {
@@ -584,6 +604,7 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             Job::ShardTick { leader, is_log_large } => sharding.tick(base, leader, is_log_large, out),
             Job::ShardMessages { from, messages } => sharding.receive(base, from, &messages, out),
             Job::Link { peer, up } => sharding.link(base, peer, up, out),
+            // Every job ends with a step of the repair.
             Job::Repair => {}
             Job::Offer { id, offer } => {
                 let receipt = self.repairs.take_offer(base, &offer, out);
@@ -591,12 +612,10 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             }
             Job::RepairMessage { from, message } => self.repairs.receive(now, base, from, message, out),
         }
+
         self.repairs.step(now, base, sharding, &mut self.snapshots, out);
-        while concerns_copies && sharding.copies.advance(base, &mut sharding.calls, out) {
-            apply::resume(base, sharding, out);
-            if sharding.copies.is_reviewed() {
-                break;
-            }
+        if concerns_copies {
+            advance_copies(base, sharding, out);
         }
         if base.state.map.is_divided() {
             sharding.finish_job(base, out);
@@ -625,6 +644,7 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             let counted = base.state.store.count_step(base.state.config.compact_step_changes);
             more |= base.impairment.upkeep(counted) == Some(Sweep::Unfinished);
         }
+
         let applied = base.state.point.index;
         let was_damaged = base.state.store.is_damaged();
         more |= self.repairs.step(now, base, sharding, &mut self.snapshots, out);
@@ -633,12 +653,23 @@ impl<K: Kv> Worker<Node> for Replica<K> {
         if base.state.map.is_divided() && base.state.point.index > applied {
             sharding.finish_job(base, out);
         }
+
         if !base.state.compacting {
             let sweepable = sharding.sweep_delay.sweepable();
-            for (id, _) in self.awaiting_compaction.extract_if(.., |(_, revision)| *revision <= sweepable) {
-                out.reply(id, Reply::Completed);
+            for awaited in self.awaiting_compaction.extract_if(.., |awaited| awaited.revision <= sweepable) {
+                out.reply(awaited.id, Reply::Completed);
             }
         }
         more
+    }
+}
+
+/// Lets the copies of shards go on, and applies the entries that have waited whenever a pause ends.
+fn advance_copies<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
+    while sharding.copies.advance(base, &mut sharding.calls, out) {
+        apply::resume(base, sharding, out);
+        if sharding.copies.is_reviewed() {
+            break;
+        }
     }
 }

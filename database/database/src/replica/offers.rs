@@ -19,10 +19,14 @@ pub(super) fn take<K: Kv>(
 ) -> Result<Receipt, String> {
     check_is_only_copy(&base.state)?;
     expect_engine(base.state.store.flush());
+
     let view = base.state.store.resident_view();
     let mut receipt = Receipt::default();
     if let Some(copy) = offer.copy {
-        receipt.revision = expect_engine(shared_revision(copy, &view)).ok_or(copy.refusal())?;
+        let Some(shared) = expect_engine(shared_revision(copy, &view)) else {
+            return Err(copy.refusal().to_owned());
+        };
+        receipt.revision = shared;
         if let Some(supply) = &offer.supply {
             if supply.revision > receipt.revision {
                 return Err(copy.refusal().to_owned());
@@ -36,6 +40,7 @@ pub(super) fn take<K: Kv>(
             base.persist(out);
         }
     }
+
     let damage = base.state.store.damage();
     receipt.lost = base.state.store.lost_keys(&offer.from);
     receipt.has_lost_history = damage.history > 0;
@@ -52,7 +57,8 @@ fn shared_revision<S: Reader>(copy: OutsideCopy, view: &View<S>) -> Result<Optio
         }
         OutsideCopy::Standby { id, witnessed } => {
             // An old copy of the disks may have made the later revisions a second time.
-            witness::find(view, id)?.map(|it| it.revision).filter(|revision| *revision >= witnessed)
+            let found = witness::find(view, id)?;
+            found.map(|witness| witness.revision).filter(|revision| *revision >= witnessed)
         }
     })
 }

@@ -20,26 +20,39 @@ pub const UNLIMITED: Index = Index(u64::MAX);
 
 /// The entries that a member had applied at recent times, the oldest first.
 #[derive(Default)]
-pub struct Trail(VecDeque<(Duration, Index)>);
+pub struct Trail {
+    points: VecDeque<Point>,
+}
+
+struct Point {
+    at: Duration,
+    applied: Index,
+}
 
 impl Trail {
     /// Keeps the newest point that is at least `length` old, and all after it.
     pub fn note(&mut self, now: Duration, applied: Index, length: Duration) {
-        self.0.pop_back_if(|(at, _)| *at == now);
-        self.0.push_back((now, applied));
-        while self.0.get(1).is_some_and(|(at, _)| *at + length <= now) {
-            self.0.pop_front();
+        self.points.pop_back_if(|last| last.at == now);
+        self.points.push_back(Point { at: now, applied });
+        while self.points.get(1).is_some_and(|second| second.at + length <= now) {
+            self.points.pop_front();
         }
     }
 
     /// The entry that was applied at least `length` ago.
     pub fn before(&self, now: Duration, length: Duration) -> Index {
-        self.0.front().filter(|(at, _)| *at + length <= now).map_or(Index(0), |(_, applied)| *applied)
+        match self.points.front() {
+            Some(first) if first.at + length <= now => first.applied,
+            _ => Index(0),
+        }
     }
 
     /// The number of entries between the first point and the last.
     pub fn progress(&self) -> u64 {
-        self.0.back().zip(self.0.front()).map_or(0, |((_, last), (_, first))| last.0.saturating_sub(first.0))
+        match (self.points.front(), self.points.back()) {
+            (Some(first), Some(last)) => last.applied.0.saturating_sub(first.applied.0),
+            _ => 0,
+        }
     }
 }
 
@@ -51,25 +64,34 @@ pub struct Pace {
 
 /// For each shard, the entry from which on its changes wait.
 pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
-    let (mut limits, mut needed_from, mut own) = (Vec::new(), BTreeMap::new(), Vec::new());
+    // First the limit of each shard is that which a majority of its replicas has reached.
+    let mut limits = Vec::new();
+    // For each member, the lowest of these limits among its shards.
+    let mut needed_from = BTreeMap::new();
+    let mut of_replicas = Vec::new();
     for shard in &map.shards {
-        own.clear();
-        own.extend(shard.replicas.iter().filter_map(|member| Some(paces.get(member)?.limit)));
-        own.sort_unstable_by(|one, other| other.cmp(one));
+        of_replicas.clear();
+        of_replicas
+            .extend(shard.replicas.iter().filter_map(|member| paces.get(member)).map(|pace| pace.limit));
+        of_replicas.sort_unstable_by(|one, other| other.cmp(one));
         // Without a majority in touch, changes are refused at once.
-        let limit = own.get(shard.replicas.len() / 2).copied().unwrap_or(UNLIMITED);
+        let limit = of_replicas.get(shard.replicas.len() / 2).copied().unwrap_or(UNLIMITED);
         limits.push(limit);
         for member in &shard.replicas {
-            needed_from
-                .entry(*member)
-                .and_modify(|from: &mut Index| *from = limit.min(*from))
-                .or_insert(limit);
+            let lowest = needed_from.entry(*member).or_insert(limit);
+            *lowest = limit.min(*lowest);
         }
     }
+
+    // Then a replica that advances holds all its shards back, as far as one of them needs it.
     for (shard, limit) in map.shards.iter().zip(&mut limits) {
-        let advancing =
-            shard.replicas.iter().filter_map(|id| Some((id, paces.get(id).filter(|it| it.is_advancing)?)));
-        *limit = advancing.map(|(id, pace)| pace.limit.max(needed_from[id])).fold(*limit, Index::min);
+        for member in &shard.replicas {
+            if let Some(pace) = paces.get(member)
+                && pace.is_advancing
+            {
+                *limit = (*limit).min(pace.limit.max(needed_from[member]));
+            }
+        }
     }
     limits
 }

@@ -26,12 +26,30 @@ pub(super) struct Persistence {
     pub bytes: usize,
     /// The sizes of the sweeps' steps that are not being made durable yet, in changes.
     swept_changes: usize,
-    /// The state that the engine is making durable, after its sequence number.
-    under_way: Option<(u64, Persisted)>,
+    under_way: Option<UnderWay>,
 }
 
-/// A durable state: the last applied entry, and the keys that were held there.
-pub(super) type Persisted = (SnapshotMeta, SpanSet);
+/// A state that the engine is making durable.
+struct UnderWay {
+    /// The state is durable once the engine has persisted up to this number.
+    sequence: u64,
+    state: Persisted,
+}
+
+/// A durable state.
+pub(super) struct Persisted {
+    /// The last applied entry.
+    pub point: SnapshotMeta,
+    /// The keys that were held at that entry.
+    pub held: SpanSet,
+}
+
+impl Persisted {
+    /// What a persist that begins now makes durable.
+    pub fn of<K: Kv>(state: &State<K>) -> Self {
+        Persisted { point: state.point.clone(), held: state.holdings.held().clone() }
+    }
+}
 
 impl Persistence {
     pub fn is_under_way(&self) -> bool {
@@ -73,16 +91,18 @@ impl Persistence {
 
     /// Requests that the engine makes everything so far durable, without waiting.
     pub fn begin<K: Kv>(&mut self, state: &mut State<K>) {
-        let persisted = (state.point.clone(), state.holdings.held().clone());
-        let under_way = Some((expect_engine(state.store.begin_persist()), persisted));
+        let sequence = expect_engine(state.store.begin_persist());
+        let under_way = Some(UnderWay { sequence, state: Persisted::of(state) });
         *self = Persistence { under_way, ..Persistence::default() };
     }
 
     /// The state that has become durable since the last call, if one has.
     pub fn take_finished<K: Kv>(&mut self, state: &mut State<K>) -> Option<Persisted> {
-        let finished =
-            self.under_way.take_if(|(sequence, _)| expect_engine(state.store.persisted()) >= *sequence);
-        finished.map(|(_, persisted)| persisted)
+        let sequence = self.under_way.as_ref()?.sequence;
+        if expect_engine(state.store.persisted()) < sequence {
+            return None;
+        }
+        self.under_way.take().map(|finished| finished.state)
     }
 
     /// Records that the whole store has been made durable in another way.

@@ -161,8 +161,10 @@ struct SeemsSpare {
 struct Asked {
     question: Bytes,
     since: Mono,
-    /// The member whose response is due, if any, and the time until which nothing else is done.
-    waits: (Option<NodeId>, Mono),
+    /// The member whose response is due, if any.
+    awaited: Option<NodeId>,
+    /// The time until which nothing else is done.
+    waits_until: Mono,
     /// The responses that have not helped. `None` stands for silence.
     responses: BTreeMap<NodeId, Option<Response>>,
 }
@@ -289,15 +291,21 @@ impl Questions {
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
             return;
         };
-        if asked.waits.0 == Some(from) {
-            asked.waits = (None, Mono::ZERO);
+        if asked.awaited == Some(from) {
+            asked.awaited = None;
+            asked.waits_until = Mono::ZERO;
         }
         let Response::Found(answer) = response else {
-            return drop(asked.responses.insert(from, Some(response)));
+            asked.responses.insert(from, Some(response));
+            return;
         };
+
         self.fetched_bytes += answer.len() as u64;
-        if unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true) {
-            (self.asked, self.helper, self.pause) = (None, from, Duration::ZERO);
+        let has_helped = unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true);
+        if has_helped {
+            self.asked = None;
+            self.helper = from;
+            self.pause = Duration::ZERO;
             self.refused_since.clear();
             self.has_asked_in_vain = false;
             self.restored += state.store.take_restored();
@@ -360,7 +368,9 @@ impl Questions {
             sharding.copies.abandon(&Span::ALL);
             expect_engine(store.flush());
         }
-        let is_ticking = self.tick_at.take_if(|at| *at <= now).is_none() && self.tick_at.is_some();
+
+        self.tick_at.take_if(|at| *at <= now);
+        let is_ticking = self.tick_at.is_some();
         let wake_at = self.advance(now, base, sharding, out).into_iter().chain(fetch_at).min();
         record_lost_keys(base, out);
         let damage = base.state.store.damage();
@@ -376,7 +386,8 @@ impl Questions {
             base.begin_persist(out);
         }
         if !is_damaged {
-            (base.impairment.tolerance, base.impairment.is_lost) = (Tolerance::Strict, false);
+            base.impairment.tolerance = Tolerance::Strict;
+            base.impairment.is_lost = false;
             base.impairment.members = None;
             *self = Questions {
                 history_given_up_below: self.history_given_up_below,
@@ -389,7 +400,8 @@ impl Questions {
             };
         }
         let tick_at = wake_at.filter(|at| !is_ticking || self.tick_at.is_none_or(|tick| *at < tick));
-        if std::mem::replace(&mut self.is_reported, is_damaged) != is_damaged || tick_at.is_some() {
+        if self.is_reported != is_damaged || tick_at.is_some() {
+            self.is_reported = is_damaged;
             self.tick_at = tick_at.or(self.tick_at);
             out.done(Done::Damage { is_damaged, tick_in: tick_at.map(|at| at.since(now)) });
         }
@@ -398,8 +410,9 @@ impl Questions {
 
     /// Follows the news of damage.
     fn begin<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
-        (self.retry_at, base.impairment.tolerance, base.impairment.is_lost) =
-            (None, Tolerance::Strict, false);
+        self.retry_at = None;
+        base.impairment.tolerance = Tolerance::Strict;
+        base.impairment.is_lost = false;
         self.refusals.clear();
         self.may_recover_at = None;
         self.seems_spare = None;
@@ -423,8 +436,10 @@ impl Questions {
         if base.state.store.is_damaged() && base.state.store.damage().has_bad_blocks {
             return Some(now + POLL);
         }
-        if let Some(until) = self.asked.as_ref().map(|asked| asked.waits.1).filter(|until| now < *until) {
-            return Some(until);
+        if let Some(asked) = &self.asked
+            && now < asked.waits_until
+        {
+            return Some(asked.waits_until);
         }
         let is_stalled = base.impairment.stalled.is_some();
         if self.retry_at.take_if(|at| *at <= now).is_some() {
@@ -438,8 +453,13 @@ impl Questions {
         match unless_damaged(store.repair_step(holdings.held().spans())) {
             Ok(RepairStep::Ask(question)) => {
                 if self.asked.as_ref().is_none_or(|asked| asked.question != question) {
-                    self.asked =
-                        Some(Asked { question, since: now, waits: (None, now), responses: BTreeMap::new() });
+                    self.asked = Some(Asked {
+                        question,
+                        since: now,
+                        awaited: None,
+                        waits_until: now,
+                        responses: BTreeMap::new(),
+                    });
                     resume(base, sharding, Tolerance::Strict, out);
                 }
                 self.ask_next(now, base, out)
@@ -450,7 +470,8 @@ impl Questions {
             }
             Ok(RepairStep::Idle) => Some(self.go_on_without(now, is_stalled, base, sharding, out)),
             Ok(_) | Err(_) => {
-                (self.asked, self.has_work) = (None, true);
+                self.asked = None;
+                self.has_work = true;
                 None
             }
         }
@@ -458,23 +479,24 @@ impl Questions {
 
     fn ask_next<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, out: &mut Output<Node>) -> Option<Mono> {
         let asked = self.asked.as_mut()?;
-        asked.responses.extend(asked.waits.0.take().map(|silent| (silent, None)));
+        if let Some(silent) = asked.awaited.take() {
+            asked.responses.insert(silent, None);
+        }
         let untried = peers(base).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
-            asked.waits = (Some(to), now + ANSWER_TIME + self.pause);
-            out.done(Done::RepairMessage {
-                to,
-                message: RepairMessage(Repair::Question(asked.question.clone())),
-            });
-            return Some(asked.waits.1);
+            asked.awaited = Some(to);
+            asked.waits_until = now + ANSWER_TIME + self.pause;
+            let message = RepairMessage(Repair::Question(asked.question.clone()));
+            out.done(Done::RepairMessage { to, message });
+            return Some(asked.waits_until);
         }
         let responses = asked.responses.len();
         if now.since(asked.since) < LATER_MAX {
             asked.responses.retain(|_, response| *response != Some(Response::Later));
         }
         if asked.responses.len() < responses {
-            asked.waits = (None, now + POLL);
-            return Some(asked.waits.1);
+            asked.waits_until = now + POLL;
+            return Some(asked.waits_until);
         }
         let name = name_of(&asked.question);
         let responses = std::mem::take(&mut asked.responses);
@@ -501,7 +523,8 @@ impl Questions {
         } else {
             base.state.store.postpone_repair();
         }
-        (self.asked, self.has_work) = (None, true);
+        self.asked = None;
+        self.has_work = true;
         None
     }
 
@@ -560,7 +583,8 @@ impl Questions {
         // A member that is ahead may have compacted it, and then this one is about to.
         let is_lacking = self.all_say(|_, peer| peer.applied < entry);
         let is_lost = is_lacking && (is_last_copy || self.pause >= LOST_AT_PAUSE);
-        (base.impairment.tolerance, base.impairment.is_lost) = (tolerance, is_lost);
+        base.impairment.tolerance = tolerance;
+        base.impairment.is_lost = is_lost;
         let first = base.impairment.stalled.iter().flatten().next();
         let appliers = first.map(|entry| other_appliers(base, entry));
         let is_only_applier = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
@@ -571,10 +595,12 @@ impl Questions {
         }
         let is_last_copy = is_only_applier || is_left_alone;
         if is_new_round || is_stalled {
-            let for_entry = match self.has_heard_enough(base) {
-                _ if is_last_copy => Tolerance::LastCopy,
-                true => tolerance,
-                false => Tolerance::Strict,
+            let for_entry = if is_last_copy {
+                Tolerance::LastCopy
+            } else if self.has_heard_enough(base) {
+                tolerance
+            } else {
+                Tolerance::Strict
             };
             let paused_upkeep = base.impairment.pauses_upkeep;
             let paused_watches = base.impairment.pauses_watches;
@@ -674,7 +700,8 @@ impl Questions {
 
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.
 fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Tolerance, out: &mut Output<Node>) {
-    (base.impairment.pauses_upkeep, base.impairment.pauses_watches) = (false, false);
+    base.impairment.pauses_upkeep = false;
+    base.impairment.pauses_watches = false;
     let Some(mut first) = base.impairment.stalled.take() else { return };
     first.retain(|entry| entry.index > base.state.point.index);
     let rest = first.split_off(first.len().min(1));
@@ -685,11 +712,13 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     base.state.store.set_tolerance(tolerance);
     apply(base, sharding, base.state.boot, first, out);
     base.state.store.set_tolerance(Tolerance::Strict);
+
     let is_refused = tolerance == Tolerance::Refusing && base.state.point.index >= entry;
     if is_first_time && (is_refused || base.impairment.given_up > given_up) {
         // The replies leave after this job. A replay could not find this outcome in the log.
         base.persist(out);
     }
+
     apply(base, sharding, base.state.boot, rest, out);
 }
 
@@ -707,8 +736,10 @@ fn record_lost_keys<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
 
 /// The members that can help. A replica that waits at an entry has not applied the later changes.
 fn members<K: Kv>(Base { state, impairment, .. }: &Base<K>) -> &Configuration {
-    let committed = impairment.members.as_ref().filter(|_| impairment.stalled.is_some());
-    committed.unwrap_or(&state.point.configuration)
+    match &impairment.members {
+        Some(committed) if impairment.stalled.is_some() => committed,
+        _ => &state.point.configuration,
+    }
 }
 
 fn peers<K: Kv>(base: &Base<K>) -> impl Iterator<Item = NodeId> {
@@ -725,8 +756,8 @@ fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
 
 /// The other members that may have applied an entry to their keys, or will.
 fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -> Vec<NodeId> {
-    let envelope = Envelope::of(entry).filter(|_| state.map.is_divided());
-    let ranks = envelope.and_then(|it| shards_of(&state.map, it.change.operation()?));
+    let others = state.point.configuration.members().filter(|id| *id != state.config.me);
+    let Some(ranks) = shards_of(&state.map, entry) else { return others.collect() };
     // A member that only copies the shard may be waiting for the end of this very damage.
     let has_passed_without = |id, rank| {
         let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
@@ -736,12 +767,17 @@ fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -
         let shard = &state.map.shards[rank];
         shard.replicas.contains(&id) || (shard.target.contains(&id) && !has_passed_without(id, rank))
     };
-    let others = state.point.configuration.members().filter(|id| *id != state.config.me);
-    others.filter(|id| ranks.clone().is_none_or(|mut ranks| ranks.any(|rank| may_apply(*id, rank)))).collect()
+    others.filter(|id| ranks.clone().any(|rank| may_apply(*id, rank))).collect()
 }
 
-/// The ranks of the shards of a deletion, or of an operation on single keys of one shard.
-fn shards_of(map: &ShardMap, operation: &Operation) -> Option<Range<usize>> {
+/// The ranks of the shards of a deletion, or of an operation on single keys of one shard. `None`
+/// for any other entry, and in a whole keyspace.
+fn shards_of(map: &ShardMap, entry: &Entry) -> Option<Range<usize>> {
+    if !map.is_divided() {
+        return None;
+    }
+    let envelope = Envelope::of(entry)?;
+    let operation = envelope.change.operation()?;
     match operation {
         Operation::Delete(delete) => Some(map.ranks(&delete.range.span())).filter(|ranks| !ranks.is_empty()),
         _ => map.only_rank(operation).map(|rank| rank..rank + 1),
@@ -750,10 +786,12 @@ fn shards_of(map: &ShardMap, operation: &Operation) -> Option<Range<usize>> {
 
 /// Whether the `sound` members hold all of this one's keys, and the others can elect a leader.
 fn has_other_copies<K: Kv>(base: &Base<K>, sound: &[NodeId]) -> bool {
-    let (Base { state, reports, .. }, voters) = (base, &members(base).voters);
+    let Base { state, reports, .. } = base;
+    let voters = &members(base).voters;
     if peers(base).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
         return false;
     }
+
     let holds = |peer, span: &Span| {
         reports.is_in_touch(state, peer) && reports.of(peer).is_some_and(|report| report.held.covers(span))
     };

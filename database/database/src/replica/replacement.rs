@@ -58,13 +58,21 @@ pub(super) struct Replacement<K: Kv> {
 struct Fetch {
     sender: NodeId,
     request: ChunkRequest,
-    /// How often it has been sent, and when it is sent again.
+    /// How often the request has been sent. Beyond [`REQUESTS_MAX`], the transfer has failed.
     sent: u32,
+    /// When it is sent again.
     due: Mono,
     /// Its chunk, while the node has yet to pass the snapshot's entry to the replica.
     early: Option<StoreChunk>,
     /// The last entry that the node had passed when the present wait began.
     passed: Index,
+}
+
+impl Fetch {
+    /// Makes the present or the next step end the transfer as a failure.
+    fn give_up(&mut self) {
+        self.sent = REQUESTS_MAX + 1;
+    }
 }
 
 /// The snapshot that a damaged member is fetching.
@@ -132,6 +140,7 @@ impl<K: Kv> Replacement<K> {
         if state.is_corrupt() || state.store.is_damaged() || state.map.is_divided() {
             return None;
         }
+
         // A repeated first request gets the same snapshot, since the first answer may be on its
         // way. But the snapshot of an abandoned transfer may be too old for a later one.
         if request.snapshot.is_none() {
@@ -141,6 +150,7 @@ impl<K: Kv> Replacement<K> {
             let new = || Offer { point: state.point.clone(), view: state.store.view(), until: now };
             self.offers.entry(peer).or_insert_with(new);
         }
+
         let offer = self.offers.get_mut(&peer)?;
         offer.until = now + VIEW_TIME;
         let cursor = match request.snapshot {
@@ -165,7 +175,7 @@ impl<K: Kv> Replacement<K> {
             Some(chunk) => fetch.early = Some(chunk),
             // The refusal of a repeated request says nothing against the chunk that is here.
             None if fetch.early.is_some() => {}
-            None => fetch.sent = REQUESTS_MAX + 1,
+            None => fetch.give_up(),
         }
     }
 
@@ -182,12 +192,14 @@ impl<K: Kv> Replacement<K> {
             // A view keeps dead files on the disk.
             self.offers.retain(|_, offer| now < offer.until);
         }
+
         let mut fetch = self.fetch.take()?;
         let Some(passed) = last_passed(base) else {
             // A repair has helped after all.
             snapshots.drop_incoming();
             return None;
         };
+
         if let Some(chunk) = fetch.early.take_if(|chunk| chunk.point.index <= passed) {
             let index = chunk.point.index;
             match snapshots.install_repair(base, sharding, &fetch.request.cursor, chunk, out) {
@@ -201,9 +213,11 @@ impl<K: Kv> Replacement<K> {
                     self.successes += 1;
                     return None;
                 }
-                Installation::Failed => fetch.sent = REQUESTS_MAX + 1,
+                Installation::Failed => fetch.give_up(),
             }
         }
+
+        // The chunk is here, but the node has passed no further entry during the last wait.
         let is_out_of_reach = fetch.early.is_some() && fetch.passed == passed;
         if fetch.due <= now {
             fetch.passed = passed;
@@ -214,12 +228,15 @@ impl<K: Kv> Replacement<K> {
                 out.done(Done::RepairMessage { to: fetch.sender, message });
             }
         }
+
         if fetch.sent > REQUESTS_MAX {
             self.failures += if is_out_of_reach { FAILURES_MAX } else { 1 };
             snapshots.drop_incoming();
             return None;
         }
-        Some(self.fetch.insert(fetch).due)
+        let due = fetch.due;
+        self.fetch = Some(fetch);
+        Some(due)
     }
 }
 

@@ -44,6 +44,7 @@ pub(super) fn replay<K: Kv>(
     if let Some(last) = log.last() {
         base.state.outcomes.inherit_log(last.index);
     }
+
     // An entry of the same term comes from the same leader. So it is committed, with all before
     // it.
     let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
@@ -51,13 +52,8 @@ pub(super) fn replay<K: Kv>(
     // The running member reports an entry that needs a newer program.
     let known = log[..known].iter().take_while(|entry| level(entry) <= Level::NEWEST).count();
     for batch in log[..known].chunks(BATCH_ENTRIES_MAX) {
-        apply(
-            base,
-            sharding,
-            base.state.boot,
-            batch.iter().copied().cloned().collect(),
-            &mut Output::default(),
-        );
+        let entries = batch.iter().copied().cloned().collect();
+        apply(base, sharding, base.state.boot, entries, &mut Output::default());
     }
     // The node passes the entries again that need damaged data, when it can be repaired.
     let unapplied = base.impairment.stalled.take().map_or(0, |entries| entries.len());
@@ -78,7 +74,7 @@ pub(super) fn recall_outcomes<K: Kv>(
     let state = &mut base.state;
     let log = entries_after(state.point.index, saved);
     let is_of_this_log =
-        |last: EntryId| last.index <= state.point.index || log.iter().any(|it| it.id() == last);
+        |last: EntryId| last.index <= state.point.index || log.iter().any(|entry| entry.id() == last);
     // A forced start on a shortened log gives its indexes to other entries.
     if outcomes.last().is_none_or(is_of_this_log) {
         let lost_keys = state.lost_keys();
@@ -95,7 +91,6 @@ pub(super) fn replay_last_copy<K: Kv>(
     committed: EntryId,
 ) -> Result<usize, StoreError> {
     let log = entries_after(base.state.point.index, saved);
-    let is_alone = |base: &Base<K>| base.state.point.configuration.voters.len() == 1;
     let last = log.last().map(|entry| entry.id());
     if let Some(last) = last
         && base.state.point.configuration.members().count() > 1
@@ -103,10 +98,12 @@ pub(super) fn replay_last_copy<K: Kv>(
         // Another member may have acknowledged what this one has never applied.
         base.state.outcomes.expect_repeats_through(last.index);
     }
+
     base.state.store.keep_no_values();
     base.state.store.set_tolerance(Tolerance::LastCopy);
     replay(base, sharding, saved, committed);
-    let committed = if is_alone(base) { last.unwrap_or(committed) } else { committed };
+    let is_only_voter = base.state.point.configuration.voters.len() == 1;
+    let committed = if is_only_voter { last.unwrap_or(committed) } else { committed };
     replay(base, sharding, saved, committed);
     if base.state.first_outcome(base.state.point.index.next()) == FirstOutcome::None {
         // No client has seen the outcome of the rest. The member would refuse an entry that
@@ -114,6 +111,7 @@ pub(super) fn replay_last_copy<K: Kv>(
         base.state.store.set_tolerance(Tolerance::Refusing);
         replay(base, sharding, saved, committed);
     }
+
     let is_left_out =
         |entry: &&&Entry| entry.index > base.state.point.index && entry.index <= committed.index;
     let left_out = log.iter().filter(is_left_out).filter(|entry| is_change(entry)).count();
@@ -149,8 +147,9 @@ fn level(entry: &Entry) -> Level {
 /// Whether an entry may change an answer to a client.
 fn is_change(entry: &Entry) -> bool {
     // The members make these by themselves, so one may be at the end of any log.
-    let is_record =
-        |it: Envelope| matches!(it.change, Change::Publish(_) | Change::Time(_) | Change::Backup(_));
+    let is_record = |envelope: Envelope| {
+        matches!(envelope.change, Change::Publish(_) | Change::Time(_) | Change::Backup(_))
+    };
     command_of(entry).is_some() && !Envelope::of(entry).is_some_and(is_record)
 }
 

@@ -13,7 +13,7 @@ use synod_raft::quorum::Voters;
 use synod_storage::kv::{Kv, Span};
 
 use super::pace::{self, Pace, Trail, UNLIMITED};
-use super::state::State;
+use super::state::{PersistedKeys, State};
 use crate::ShardFlaw;
 use crate::node::{Done, Node, ShardStatus};
 use crate::shard_map::{Condition, CopyProgress, Plan, Report, ShardChange};
@@ -25,10 +25,15 @@ const BACKLOG_PATIENCES: u32 = 10;
 const BEHIND_FLOOR_DIVISOR: u64 = 64;
 /// A member reports at the next tick once it has applied the floor divided by this.
 const PROGRESS_FLOOR_DIVISOR: u64 = 16;
+/// After a call has timed out, its member is asked last for this multiple of the time of silence.
+const SLOW_SILENCES: u32 = 4;
+/// A member's id modulo this shifts its order of the sources of a shard.
+const SPREAD_MODULUS: u64 = 61;
 
 #[derive(Default)]
 pub(super) struct Reports {
     peers: BTreeMap<NodeId, Peer>,
+    /// The number of this member's last report.
     sent: u64,
     /// The applied entry in this member's last report to all.
     reported: Index,
@@ -59,6 +64,22 @@ struct Peer {
     is_busy: bool,
     /// It is asked last until this time, because a call has timed out.
     slow_until: Duration,
+}
+
+/// The place of a member among the sources of a shard. The lowest is asked first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Promise {
+    condition: Condition,
+    /// Whether a call to it has timed out lately.
+    is_slow: bool,
+}
+
+/// Shards that are shared out among sources, all by rank.
+#[derive(Default)]
+pub(super) struct Cover {
+    pub shares: BTreeMap<NodeId, Vec<usize>>,
+    /// The shards that none of the sources holds.
+    pub others: Vec<usize>,
 }
 
 impl Reports {
@@ -97,9 +118,12 @@ impl Reports {
 
     /// The zones that the members have reported, or else those of the last plan.
     pub fn zones<K: Kv>(&self, state: &State<K>) -> BTreeMap<NodeId, String> {
-        let zone = |id| self.load_of(id).map(|load| &load.zone).or_else(|| state.map.zones.get(&id));
-        let named = |id| Some((id, zone(id).filter(|zone| !zone.is_empty())?.clone()));
-        state.point.configuration.members().filter_map(named).collect()
+        let zone_of = |id| {
+            let reported = self.load_of(id).map(|load| &load.zone);
+            let zone = reported.or_else(|| state.map.zones.get(&id))?;
+            (!zone.is_empty()).then(|| (id, zone.clone()))
+        };
+        state.point.configuration.members().filter_map(zone_of).collect()
     }
 
     /// The condition of a member, for the shards that it holds.
@@ -124,7 +148,7 @@ impl Reports {
         let held = if member == state.config.me {
             Some(state.holdings.held())
         } else {
-            self.of(member).map(|it| &it.held)
+            self.of(member).map(|report| &report.held)
         };
         let lacks = held.is_some_and(|held| !held.covers(span));
         self.condition(state, member).max(if lacks { Condition::Lacking } else { Condition::Sound })
@@ -132,7 +156,8 @@ impl Reports {
 
     /// Whether no running member holds a shard. One that only a peer hears may hold it.
     pub fn is_lost<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
-        let (shard, span) = (&state.map.shards[rank], state.map.span(rank));
+        let shard = &state.map.shards[rank];
+        let span = state.map.span(rank);
         let is_heard = |member: &NodeId| {
             let peers = self.peers.iter().filter(|(id, _)| self.is_in_touch(state, **id));
             peers.filter_map(|(_, peer)| peer.load.as_ref()).any(|load| load.in_touch.contains(member))
@@ -166,56 +191,59 @@ impl Reports {
         if is_held { vec![state.config.me] } else { self.other_sources(state, rank) }
     }
 
-    /// The same without this member, whether or not it holds the shard.
+    /// The other members to ask for the keys of a shard, whether or not this one holds it.
     pub fn other_sources<K: Kv>(&self, state: &State<K>, rank: usize) -> Vec<NodeId> {
-        let (me, map) = (state.config.me, &state.map);
-        let (shard, span) = (&map.shards[rank], map.span(rank));
+        let me = state.config.me;
+        let shard = &state.map.shards[rank];
+        let span = state.map.span(rank);
         let mut members: Vec<NodeId> =
             shard.replicas.union(&shard.target).copied().filter(|id| *id != me).collect();
+
         // Each member begins with the replica that follows it, which spreads the load.
         let following = members.partition_point(|member| *member < me);
-        let spread = (following + rank + (me.0 % 61) as usize) % members.len().max(1);
+        let spread = (following + rank + (me.0 % SPREAD_MODULUS) as usize) % members.len().max(1);
         members.rotate_left(spread);
         members.retain(|member| self.is_in_touch(state, *member));
         members.sort_by_key(|member| self.promise(state, *member, &span));
         members
     }
 
-    /// Shares some shards out among few sources, but for the `avoided` ones. Also returns the shards
-    /// that none of the others holds. Each `turn` prefers another one among equal sources.
+    /// Shares some shards out among few sources, but for the `avoided` ones. Each `turn` prefers
+    /// another one among equal sources.
     pub fn cover<K: Kv>(
         &self,
         state: &State<K>,
         ranks: impl Iterator<Item = usize>,
         avoided: &BTreeSet<NodeId>,
         turn: u64,
-    ) -> (BTreeMap<NodeId, Vec<usize>>, Vec<usize>) {
-        let (mut shares, mut others) = (BTreeMap::<NodeId, Vec<usize>>::new(), Vec::new());
+    ) -> Cover {
+        let mut cover = Cover::default();
         for rank in ranks {
             let span = state.map.span(rank);
             let mut sources = self.sources(state, rank);
             sources.retain(|member| !avoided.contains(member));
             let skipped = turn.checked_rem(sources.len() as u64).unwrap_or(0);
             sources.rotate_left(skipped as usize);
-            let ranked = sources
-                .into_iter()
-                .map(|id| ((self.promise(state, id, &span), !shares.contains_key(&id)), id));
-            match ranked.min_by_key(|(order, _)| *order) {
-                Some((((Condition::Sound | Condition::Behind, _), _), member)) => {
-                    shares.entry(member).or_default().push(rank)
+
+            // Among equal sources, one that has a share already comes first.
+            let promises = sources.into_iter().map(|member| (member, self.promise(state, member, &span)));
+            let best =
+                promises.min_by_key(|(member, promise)| (*promise, !cover.shares.contains_key(member)));
+            match best {
+                Some((member, Promise { condition: Condition::Sound | Condition::Behind, .. })) => {
+                    cover.shares.entry(member).or_default().push(rank)
                 }
-                _ => others.push(rank),
+                _ => cover.others.push(rank),
             }
         }
-        (shares, others)
+        cover
     }
 
-    /// The place of a member among the sources of a shard.
-    fn promise<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> (Condition, bool) {
-        (
-            self.condition_for(state, member, span),
-            self.peers.get(&member).is_some_and(|it| state.now < it.slow_until),
-        )
+    fn promise<K: Kv>(&self, state: &State<K>, member: NodeId, span: &Span) -> Promise {
+        Promise {
+            condition: self.condition_for(state, member, span),
+            is_slow: self.peers.get(&member).is_some_and(|peer| state.now < peer.slow_until),
+        }
     }
 
     /// Advances the time by one tick.
@@ -229,7 +257,8 @@ impl Reports {
     }
 
     pub fn note_timeout<K: Kv>(&mut self, state: &State<K>, member: NodeId) {
-        self.peers.entry(member).or_default().slow_until = state.now + state.config.sharding.silence * 4;
+        self.peers.entry(member).or_default().slow_until =
+            state.now + state.config.sharding.silence * SLOW_SILENCES;
     }
 
     pub fn note_busy(&mut self, member: NodeId) {
@@ -241,7 +270,8 @@ impl Reports {
             self.forget(member);
         }
         let peer = self.peers.entry(member).or_default();
-        (peer.heard, peer.is_down) = (state.now, false);
+        peer.heard = state.now;
+        peer.is_down = false;
     }
 
     pub fn note_down(&mut self, member: NodeId) {
@@ -262,14 +292,18 @@ impl Reports {
         let is_outdated = peer.reported_at + state.config.sharding.silence <= state.now;
         if is_outdated || peer.report.as_ref().is_none_or(|known| known.number < report.number) {
             peer.trail.note(state.now, report.applied, state.config.sharding.report_every);
-            (peer.report, peer.reported_at, peer.is_busy) = (Some(report), state.now, false);
+            peer.report = Some(report);
+            peer.reported_at = state.now;
+            peer.is_busy = false;
         }
     }
 
     pub fn take_load(&mut self, from: NodeId, report: LoadReport) {
         let Peer { load, report: last, .. } = self.peers.entry(from).or_default();
-        let is_of_other_boot =
-            |known: &LoadReport| last.as_ref().is_some_and(|it| it.number.0 != known.number.0);
+        let is_of_other_boot = |known: &LoadReport| {
+            let (known_boot, _) = known.number;
+            last.as_ref().is_some_and(|&Report { number: (boot, _), .. }| boot != known_boot)
+        };
         if load.as_ref().is_none_or(|known| known.number < report.number || is_of_other_boot(known)) {
             *load = Some(report);
         }
@@ -278,14 +312,21 @@ impl Reports {
     /// This member's next report.
     pub fn own<K: Kv>(&mut self, state: &State<K>, copying: Vec<CopyProgress>) -> Report {
         self.sent += 1;
-        let (applied, (persisted, persisted_held)) = (state.point.index, state.holdings.persisted.clone());
+        let applied = state.point.index;
+        let PersistedKeys { index: persisted, held: persisted_held } = state.holdings.persisted.clone();
         assert!(
             persisted <= applied || state.config.flaws.apply_again_after_restart,
             "expected a durable entry up to the applied {applied}, found {persisted}"
         );
-        let (number, revision, held) =
-            ((state.boot, self.sent), state.store.revision(), state.holdings.held().clone());
-        Report { number, applied, revision, held, persisted, persisted_held, copying }
+        Report {
+            number: (state.boot, self.sent),
+            applied,
+            revision: state.store.revision(),
+            held: state.holdings.held().clone(),
+            persisted,
+            persisted_held,
+            copying,
+        }
     }
 
     /// Whether it is time to send this member's report. If so, the next one is due an interval
@@ -293,7 +334,8 @@ impl Reports {
     pub fn take_turn<K: Kv>(&mut self, state: &State<K>) -> bool {
         let is_due = self.due <= state.now;
         if is_due {
-            (self.due, self.reported) = (state.now + state.config.sharding.report_every, state.point.index);
+            self.due = state.now + state.config.sharding.report_every;
+            self.reported = state.point.index;
         }
         is_due
     }
@@ -313,11 +355,16 @@ impl Reports {
         if state.leader != Some(state.config.me) || state.now < self.settles_at {
             return None;
         }
-        let repair = is_log_large.then(|| self.repair(state)).flatten().map(ShardChange::Plan);
-        let is_damaged = |id: &NodeId| self.load_of(*id).is_some_and(|load| load.fitness.is_damaged);
-        let damaged = state.point.configuration.members().filter(is_damaged).collect();
-        let settle = || state.map.settlement(&self.current(state, own), &damaged, state.config.sharding.flaw);
-        let change = repair.or_else(|| settle().map(ShardChange::Settle))?;
+
+        let change = if is_log_large && let Some(plan) = self.repair(state) {
+            ShardChange::Plan(plan)
+        } else {
+            let is_damaged = |id: &NodeId| self.load_of(*id).is_some_and(|load| load.fitness.is_damaged);
+            let damaged = state.point.configuration.members().filter(is_damaged).collect();
+            let reports = self.current(state, own);
+            let settlement = state.map.settlement(&reports, &damaged, state.config.sharding.flaw)?;
+            ShardChange::Settle(settlement)
+        };
         self.settles_at = state.now + state.config.sharding.report_every;
         Some(change)
     }
@@ -329,21 +376,26 @@ impl Reports {
 
     /// Makes the next job repeat the status, because the last one has reached no node.
     pub fn forget_status(&mut self) {
-        (self.status, self.status_of) = (None, None);
+        self.status = None;
+        self.status_of = None;
     }
 
     /// Tells the node what has changed for it.
     pub fn report_status<K: Kv>(&mut self, state: &State<K>, out: &mut Output<Node>) {
-        let (map, config) = (&state.map, &state.config.sharding);
-        if self.status_of.replace(map.version) == Some(map.version) {
+        let map = &state.map;
+        let config = &state.config.sharding;
+        if self.status_of == Some(map.version) {
             return;
         }
+        self.status_of = Some(map.version);
+
         let unavailable = map.iter().filter_map(|(span, shard)| {
+            let replicas = shard.replicas.len();
             let in_touch = shard.replicas.iter().filter(|member| self.is_in_touch(state, **member)).count();
-            (in_touch <= shard.replicas.len() / 2)
-                .then_some((span, (in_touch as u8, shard.replicas.len() as u8)))
+            let lacks_majority = in_touch <= replicas / 2;
+            lacks_majority.then_some((span, (in_touch as u8, replicas as u8)))
         });
-        let (persisted, persisted_held) = state.holdings.persisted.clone();
+        let PersistedKeys { index: persisted, held: persisted_held } = state.holdings.persisted.clone();
         let own = Report { persisted, persisted_held, ..Report::default() };
         let trusts_absent = state.has(ShardFlaw::AbsentReplicasCount);
         let status = ShardStatus {
@@ -362,6 +414,7 @@ impl Reports {
             skips_validation: state.has(ShardFlaw::DecisionUnchecked),
             ignores_users: state.has(ShardFlaw::DecisionKeepsPermission),
         };
+
         if self.status.as_ref() != Some(&status) {
             out.done(Done::ShardStatus(Box::new(status.clone())));
             self.status = Some(status);
@@ -378,9 +431,12 @@ impl Reports {
             };
             let progress =
                 self.peers.get(&member).filter(|peer| !peer.is_busy).map_or(0, |peer| peer.trail.progress());
-            let report = self.of(member).filter(|_| !state.has(ShardFlaw::WritersOutrunReplicas));
-            let limit = report
-                .map_or(UNLIMITED, |it| Index(it.applied.0.saturating_add(progress).saturating_add(floor)));
+            let limit = match self.of(member) {
+                Some(report) if !state.has(ShardFlaw::WritersOutrunReplicas) => {
+                    Index(report.applied.0.saturating_add(progress).saturating_add(floor))
+                }
+                _ => UNLIMITED,
+            };
             Some((member, Pace { limit, is_advancing: progress > 0 }))
         };
         pace::limits(&state.map, &state.point.configuration.members().filter_map(pace).collect())

@@ -63,7 +63,7 @@ pub struct Restoring<K: Kv> {
 pub struct Restored {
     /// The position where the new cluster's log begins, with its members.
     pub point: SnapshotMeta,
-    /// The newest revision.
+    /// The store's revision, from which the new cluster goes on.
     pub revision: Revision,
 }
 
@@ -105,10 +105,17 @@ impl<K: Kv> Restoring<K> {
             self.store.flush()?;
             return Ok(pages.wanted().is_none());
         }
-        let is_last = self.installer.as_mut().map_or(Ok(false), |installer| installer.accept(chunk))?;
-        let Some(installer) = self.installer.take_if(|installer| is_last && installer.is_shared()) else {
-            return Ok(is_last);
+
+        let Some(installer) = &mut self.installer else { return Ok(false) };
+        let is_last = installer.accept(chunk)?;
+        if !is_last {
+            return Ok(false);
+        }
+        let Some(installer) = self.installer.take_if(|installer| installer.is_shared()) else {
+            return Ok(true);
         };
+
+        // The shared state of a divided keyspace is complete, and its pages follow.
         let revision = self.store.install_shared(installer, is_local)?;
         // After the sweep, compacted versions are written once and not into the log of changes too.
         while self.store.compact_step(1)? == Sweep::Unfinished {}
@@ -139,7 +146,10 @@ impl<K: Kv> Restoring<K> {
     pub fn into_founding(self) -> Result<Founding<K>, StoreError> {
         let Restoring { mut store, installer, pages, kept, ends_logins } = self;
         let held = match installer {
-            Some(installer) => store.install(installer).map(|_| SpanSet::all())?,
+            Some(installer) => {
+                store.install(installer)?;
+                SpanSet::all()
+            }
             None if pages.is_some_and(|pages| pages.wanted().is_none()) => kept,
             None => return Err(StoreError::Snapshot("its last page is missing".to_owned())),
         };
@@ -148,6 +158,7 @@ impl<K: Kv> Restoring<K> {
                 "it has only one member's part of a divided keyspace".to_owned(),
             ));
         }
+
         let point = store.meta(META_POINT)?.and_then(metadata::decode_point);
         let Some((SnapshotMeta { index, term, .. }, level)) = point else {
             return Err(StoreError::Snapshot("it does not say how far its group had come".to_owned()));
@@ -188,7 +199,10 @@ impl<K: Kv> Founding<K> {
             })
         };
         let permitted = self.auth.rights(caller).and_then(|rights| rights.check(operation, &lease_keys));
-        failure.take().map_or(Ok(permitted.is_ok()), Err)
+        match failure.take() {
+            Some(error) => Err(error),
+            None => Ok(permitted.is_ok()),
+        }
     }
 
     /// Applies an operation from the log of the original. It changes nothing if the store refuses
@@ -250,9 +264,12 @@ impl<K: Kv> Founding<K> {
         let own = division.keys_of(member);
         let lacked = own.without(&self.held);
         assert!(lacked.spans().is_empty(), "expected all of the member's keys, found none of {lacked:?}");
-        let (foreign, mut cursor) = (self.held.without(&own), ClearCursor::default());
+
+        let foreign = self.held.without(&own);
+        let mut cursor = ClearCursor::default();
         while self.store.clear_step(foreign.spans(), &mut cursor, CLEAR_ENTRIES_MAX)? == Sweep::Unfinished {}
-        (self.held, self.division) = (own, Some(division));
+        self.held = own;
+        self.division = Some(division);
         Ok(())
     }
 
@@ -277,48 +294,68 @@ impl<K: Kv> Founding<K> {
         assert!(division.is_some() || held.covers(&Span::ALL), "expected all keys, found only {held:?}");
         let point = SnapshotMeta { index, term, configuration };
         let list = members.map(|members| MemberList { version: index, members, ..MemberList::default() });
-        // The entries that needed a higher level are not part of the new cluster. Users, roles and
-        // checkpoints of leases stay, and a program that does not know them must not open the
-        // store.
+
         let has_users = auth.users().chain(auth.roles()).next().is_some();
         if ends_logins {
             auth.end_logins_of_original();
         }
         store.set_meta(META_VERSION, Some(auth.version().to_bytes()));
         store.set_meta(META_STATE, Some(auth.to_bytes()));
+
+        // The entries that needed a higher level are not part of the new cluster. Users, roles and
+        // checkpoints of leases stay, and a program that does not know them must not open the
+        // store.
         let has_checkpoints = !store.view().lease_checkpoints()?.is_empty();
-        let level = match (has_checkpoints, has_users) {
-            _ if division.is_some() => Level::SHARDS,
-            (true, _) => Level::LEASE_CHECKPOINTS,
-            _ if list.is_some() => Level::MEMBERS,
-            (false, true) => Level::AUTH,
-            (false, false) => Level::FIRST,
+        let level = if division.is_some() {
+            Level::SHARDS
+        } else if has_checkpoints {
+            Level::LEASE_CHECKPOINTS
+        } else if list.is_some() {
+            Level::MEMBERS
+        } else if has_users {
+            Level::AUTH
+        } else {
+            Level::FIRST
         };
         store.set_meta(META_POINT, Some(metadata::encode_point(&point, level)));
+
         store.set_meta(META_HELD, division.as_ref().map(|_| held.to_bytes()));
         store.set_meta(META_SHARDS, division.map(|division| division.map(index).to_bytes()));
         store.set_meta(META_UNHELD, None);
         store.set_meta(META_COMPARISON, None);
         store.set_meta(META_ABANDONED, None);
         store.set_meta(META_INTENTS, None);
-        if store.meta(META_MOVE)?.is_some() {
-            for (id, ..) in store.present_leases()?.into_iter().filter(|(_, ttl, _)| *ttl == UNKNOWN_TTL) {
-                store.set_lease(id, Some(GUESSED_TTL))?;
-            }
-            store.set_meta(META_MOVE, None);
-            store.set_meta(META_PROOFS, None);
-            store.set_meta(META_GRANTS, None);
-        }
+
+        forget_move(&mut store)?;
         records::inherit(&mut store)?;
         crate::moving::witness::clear(&mut store);
+
         store.set_meta(META_CLUSTER, None);
         store.set_meta(META_SESSIONS, None);
         store.set_meta(META_MEMBERS, None);
         store.set_meta(META_MEMBERSHIP, list.map(|list| list.to_bytes()));
+
         store.flush()?;
         store.persist()?;
         Ok((Restored { point, revision: store.revision() }, store))
     }
+}
+
+/// Removes the state of a move or a standby. No source will tell the unknown times of its leases
+/// any more, so they are guessed.
+fn forget_move<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
+    if store.meta(META_MOVE)?.is_none() {
+        return Ok(());
+    }
+    for (id, ttl, _) in store.present_leases()? {
+        if ttl == UNKNOWN_TTL {
+            store.set_lease(id, Some(GUESSED_TTL))?;
+        }
+    }
+    store.set_meta(META_MOVE, None);
+    store.set_meta(META_PROOFS, None);
+    store.set_meta(META_GRANTS, None);
+    Ok(())
 }
 
 /// Takes another database's history.
@@ -353,11 +390,14 @@ impl<K: Kv> Importing<K> {
 
     /// Whether a change by `caller` would alter the users and roles that were made.
     pub fn alters_users(&self, caller: &Caller, change: UserChange) -> bool {
-        let (before, mut after) = (&self.auth, self.auth.clone());
-        after.change(caller, change).is_ok()
-            && (after.version().enabled != before.version().enabled
-                || before.users().chain(after.users()).any(|name| before.user(name) != after.user(name))
-                || before.roles().chain(after.roles()).any(|name| before.role(name) != after.role(name)))
+        let before = &self.auth;
+        let mut after = before.clone();
+        if after.change(caller, change).is_err() {
+            return false;
+        }
+        after.version().enabled != before.version().enabled
+            || before.users().chain(after.users()).any(|name| before.user(name) != after.user(name))
+            || before.roles().chain(after.roles()).any(|name| before.role(name) != after.role(name))
     }
 
     /// Adds a lease. All leases come before the keys that are attached to them.
@@ -411,8 +451,16 @@ impl<K: Kv> Importing<K> {
         (index, term): (Index, Term),
     ) -> Result<Founding<K>, StoreError> {
         let store = self.importer.into_store(revision, index.0)?;
-        let (auth, held) = (self.auth, SpanSet::all());
-        Ok(Founding { store, auth, index, term, ends_logins: true, members: None, held, division: None })
+        Ok(Founding {
+            store,
+            auth: self.auth,
+            index,
+            term,
+            ends_logins: true,
+            members: None,
+            held: SpanSet::all(),
+            division: None,
+        })
     }
 }
 

@@ -36,10 +36,22 @@ const FAILED_TRANSFERS_MAX: u32 = 2;
 
 /// The snapshots that are on their way to or from this replica.
 pub(super) struct Snapshots<K: Kv> {
-    outgoing: BTreeMap<NodeId, (SnapshotMeta, View<K::Snapshot>)>,
-    incoming: Option<(SnapshotMeta, Installer<K::Staging>)>,
+    outgoing: BTreeMap<NodeId, Outgoing<K>>,
+    incoming: Option<Incoming<K>>,
     /// Transfers that the engine has failed since the last that succeeded.
     failed_transfers: u32,
+}
+
+/// The store as of a peer's first request.
+struct Outgoing<K: Kv> {
+    point: SnapshotMeta,
+    view: View<K::Snapshot>,
+}
+
+/// The part of a snapshot that has arrived, beside the present store.
+struct Incoming<K: Kv> {
+    point: SnapshotMeta,
+    installer: Installer<K::Staging>,
 }
 
 /// What has become of a chunk that replaces a damaged store.
@@ -66,7 +78,10 @@ impl<K: Kv> Snapshots<K> {
         out: &mut Output<Node>,
     ) {
         let done = match job {
-            raft::Job::Release { peer } => return drop(self.outgoing.remove(&peer)),
+            raft::Job::Release { peer } => {
+                self.outgoing.remove(&peer);
+                return;
+            }
             raft::Job::Read { peer, point, cursor } => self.read_chunk(&mut base.state, peer, point, cursor),
             raft::Job::Install { point, chunk, .. } => self.install_chunk(base, sharding, point, chunk, out),
         };
@@ -93,6 +108,7 @@ impl<K: Kv> Snapshots<K> {
         if point.index <= base.state.point.index || base.state.map.is_divided() {
             return Installation::Failed;
         }
+
         let chunk = raft::Chunk { cursor: cursor.clone(), next, data };
         match self.install_chunk(base, sharding, point, chunk, out) {
             raft::Done::Installed { next: Some(cursor), .. } => Installation::Continues(cursor),
@@ -122,6 +138,7 @@ impl<K: Kv> Snapshots<K> {
         if state.is_corrupt() || (state.store.is_damaged() && !state.map.is_divided() && !is_flawed) {
             return raft::Done::Unreadable { peer };
         }
+
         // A first chunk that is read again belongs to the same snapshot. If each retry began
         // another one, a follower behind a slow link would never get beyond the first chunk.
         if point.is_none() {
@@ -129,12 +146,15 @@ impl<K: Kv> Snapshots<K> {
                 state.store.set_meta(META_SESSIONS, Some(Sessions::default().encode()));
                 expect_engine(state.store.flush());
             }
-            self.outgoing.insert(peer, (state.point.clone(), state.store.view()));
+            self.outgoing.insert(peer, Outgoing { point: state.point.clone(), view: state.store.view() });
             if state.config.flaws.snapshot_without_sessions {
                 state.flush();
             }
         }
-        let Some((held, view)) = self.outgoing.get(&peer) else { return raft::Done::Unreadable { peer } };
+
+        let Some(Outgoing { point: held, view }) = self.outgoing.get(&peer) else {
+            return raft::Done::Unreadable { peer };
+        };
         let is_shared = state.map.divided.is_some_and(|divided| divided <= held.index);
         if !is_shared && point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
@@ -144,9 +164,14 @@ impl<K: Kv> Snapshots<K> {
         } else {
             SnapshotCursor::decode(cursor.clone())
         };
+        let Ok(start) = start else {
+            // This member has not issued that cursor.
+            return raft::Done::Unreadable { peer };
+        };
+
         let read = if is_shared { View::shared_chunk } else { View::snapshot_chunk };
-        match start.map(|start| read(view, &start, state.config.chunk_bytes)) {
-            Ok(Ok(chunk)) => {
+        match read(view, &start, state.config.chunk_bytes) {
+            Ok(chunk) => {
                 let next = chunk.next.map(|next| next.encode());
                 let chunk = raft::Chunk { cursor, next, data: chunk.bytes };
                 let point = held.clone();
@@ -155,13 +180,11 @@ impl<K: Kv> Snapshots<K> {
                 }
                 raft::Done::Read { peer, point, chunk }
             }
-            Ok(Err(error)) if error.is_damage() && !is_flawed => raft::Done::Unreadable { peer },
-            Ok(Err(error)) => {
+            Err(error) if error.is_damage() && !is_flawed => raft::Done::Unreadable { peer },
+            Err(error) => {
                 self.transfer_failed("read a snapshot for another member", &error);
                 raft::Done::Unreadable { peer }
             }
-            // This member has not issued that cursor.
-            Err(_) => raft::Done::Unreadable { peer },
         }
     }
 
@@ -182,14 +205,17 @@ impl<K: Kv> Snapshots<K> {
         out: &mut Output<Node>,
     ) -> raft::Done {
         // The engine must not go back to content that was staged before its present one.
-        if std::mem::take(&mut base.state.was_emptied) {
+        if base.state.was_emptied {
+            base.state.was_emptied = false;
             self.incoming = None;
         }
         if chunk.cursor.is_empty() {
             let installer = expect_engine(base.state.store.begin_install());
-            self.incoming = Some((point.clone(), installer));
+            self.incoming = Some(Incoming { point: point.clone(), installer });
         }
-        let Some((_, installer)) = self.incoming.as_mut().filter(|(held, _)| *held == point) else {
+
+        let incoming = self.incoming.as_mut().filter(|incoming| incoming.point == point);
+        let Some(Incoming { installer, .. }) = incoming else {
             return raft::Done::Uninstallable { point };
         };
         let expected = installer.cursor().encode();
@@ -197,26 +223,38 @@ impl<K: Kv> Snapshots<K> {
             // A repeated chunk, or one out of order.
             return raft::Done::Installed { point, next: Some(expected) };
         }
+
         match installer.accept(&chunk.data) {
-            Ok(false) => {
-                let next = Some(installer.cursor().encode());
-                return raft::Done::Installed { point, next };
-            }
-            Ok(true) => {}
+            Ok(false) => raft::Done::Installed { point, next: Some(installer.cursor().encode()) },
+            Ok(true) => self.finish_installation(base, sharding, point, out),
             Err(error) => {
                 self.incoming = None;
                 self.transfer_failed("take the leader's snapshot", &error);
-                return raft::Done::Uninstallable { point };
+                raft::Done::Uninstallable { point }
             }
         }
-        let Some((_, installer)) = self.incoming.take() else { return raft::Done::Uninstallable { point } };
+    }
+
+    /// Replaces the store by the incoming snapshot, whose last chunk has come.
+    fn finish_installation(
+        &mut self,
+        base: &mut Base<K>,
+        sharding: &mut Sharding,
+        point: SnapshotMeta,
+        out: &mut Output<Node>,
+    ) -> raft::Done {
+        let Some(Incoming { installer, .. }) = self.incoming.take() else {
+            return raft::Done::Uninstallable { point };
+        };
         apply::resume(base, sharding, out);
         if base.state.cluster.own.level >= Level::SHARDS && base.state.point.index >= point.index {
             // The store is ahead of the log, and only the log needs this snapshot.
             base.persist(out);
             return raft::Done::Installed { point, next: None };
         }
-        let (seen, is_shared) = (base.state.store.revision(), installer.is_shared());
+
+        let seen = base.state.store.revision();
+        let is_shared = installer.is_shared();
         match replace_store(&mut base.state, installer) {
             Ok(()) => self.failed_transfers = 0,
             // The engine may have replaced the content or not. The next start finds out.
@@ -225,10 +263,14 @@ impl<K: Kv> Snapshots<K> {
             }
             Err(_) => return raft::Done::Uninstallable { point },
         }
+
         let sequences = load(&mut base.state, &point, is_shared);
         if is_shared {
-            let abandoned = expect_engine(base.state.abandoned()).into_iter().filter(|(_, at)| *at > seen);
-            abandoned.for_each(|(span, _)| sharding.copies.abandon(&span));
+            for (span, revision) in expect_engine(base.state.abandoned()) {
+                if revision > seen {
+                    sharding.copies.abandon(&span);
+                }
+            }
             sharding.follow_snapshot(base, &sequences);
         }
         if !base.state.config.flaws.watch_skips_snapshot {
@@ -243,9 +285,12 @@ impl<K: Kv> Snapshots<K> {
 /// Replaces the store, or only its shared state, durably.
 fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) -> Result<(), StoreError> {
     if !installer.is_shared() {
-        return state.store.install(installer).map(drop);
+        state.store.install(installer)?;
+        return Ok(());
     }
-    let (seen, is_flawed) = (state.store.revision(), state.has(ShardFlaw::SharedStateLacksSessions));
+
+    let seen = state.store.revision();
+    let is_flawed = state.has(ShardFlaw::SharedStateLacksSessions);
     state.store.install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
     if state.has(ShardFlaw::ReturnKeepsShards) {
         let held = state.holdings.held().clone();
@@ -256,8 +301,10 @@ fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) 
     for (span, _) in state.abandoned()?.into_iter().filter(|(_, revision)| *revision > seen) {
         state.holdings.abandon(&mut state.store, &span);
     }
+
     state.store.flush()?;
-    state.store.persist().map(drop)
+    state.store.persist()?;
+    Ok(())
 }
 
 /// Reads the state of an installed snapshot. Returns the sequence numbers of this node's proposals
@@ -269,6 +316,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
     }
     let fits = state.point == *point || (is_shared && state.point.index > point.index);
     assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", state.point);
+
     let boot = state.sessions.boot(state.config.me);
     // A recovering member has no boot number.
     if boot > state.boot && state.boot > 0 {
@@ -278,6 +326,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
             state.boot
         ));
     }
+
     state.compacting = true;
     state.sessions.decided_since(&sessions, state.config.me, state.boot)
 }

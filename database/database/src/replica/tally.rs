@@ -54,13 +54,17 @@ impl Tally {
 
     /// Counts an operation of which this member has applied some parts; `None` if it was refused.
     pub(super) fn count_parts(&mut self, operation: &Operation, parts: Option<&[Part]>) {
-        let path = parts.map(|parts| parts.first().map_or(&[][..], |part| &part.path));
-        self.count(operation, path.map(|path| operation.outcome(0, path, Vec::new())).as_ref(), 0);
+        let outcome = parts.map(|parts| {
+            let path = parts.first().map_or(&[][..], |part| &part.path);
+            operation.outcome(0, path, Vec::new())
+        });
+        self.count(operation, outcome.as_ref(), 0);
     }
 
     /// Counts an operation; `outcome` is `None` if it was refused. `lease_keys` is the number of
     /// keys of the lease that it revokes.
     pub(super) fn count(&mut self, operation: &Operation, outcome: Option<&Outcome>, lease_keys: u64) {
+        // The place of its name in `OPERATIONS`.
         let kind = match operation {
             Operation::Put(_) => 0,
             Operation::Delete(_) => 1,
@@ -71,6 +75,7 @@ impl Tally {
         };
         self.operations[kind][usize::from(outcome.is_some())] += 1;
         let Some(outcome) = outcome else { return };
+
         let before = self.accesses();
         let mut comparisons = 0;
         match (operation, outcome) {
@@ -85,7 +90,10 @@ impl Tally {
             }
             _ => {}
         }
-        self.txns += u64::from(self.accesses() - before > 1) + u64::from(comparisons > 1);
+
+        // The branch and the comparisons are two uses of the store.
+        self.txns += u64::from(self.accesses() - before > 1);
+        self.txns += u64::from(comparisons > 1);
         self.ranges += comparisons;
     }
 

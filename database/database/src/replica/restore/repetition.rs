@@ -22,6 +22,7 @@ pub struct Repetition<'f, K: Kv> {
     index: u64,
     /// Leases that no frame has, with a revision at which they have ended.
     guessed: BTreeMap<LeaseId, Revision>,
+    /// Otherwise the history is compacted before the changes of each frame are added.
     keeps_history: bool,
 }
 
@@ -42,7 +43,8 @@ impl<'f, K: Kv> Repetition<'f, K> {
     /// Announces that all history up to about `until` will be compacted. A change then only has to
     /// replace its key. But the snapshot's history must be swept first, so a few changes gain nothing.
     pub fn expect_compaction(&mut self, until: Revision) {
-        let (revision, compacted) = (self.founding.store.revision(), self.founding.store.compacted());
+        let revision = self.founding.store.revision();
+        let compacted = self.founding.store.compacted();
         self.keeps_history = until - revision < (revision - compacted) / 2;
     }
 
@@ -67,32 +69,47 @@ impl<'f, K: Kv> Repetition<'f, K> {
     /// # Errors
     /// When they do not follow the keys in the store, or the engine fails.
     pub fn add_changes(&mut self, frame: &Frame, until: Revision) -> Result<(), StoreError> {
-        let (after, last) = (self.founding.store.revision(), until.min(frame.until));
+        let after = self.founding.store.revision();
+        let last = until.min(frame.until);
         if frame.after > after {
             let found = frame.after;
             return Err(StoreError::Snapshot(format!("expected revision {after} before it, found {found}")));
         }
+
         self.founding.store.advance_to(last.max(after))?;
         if !self.keeps_history {
             self.compact(last)?;
         }
-        let Founding { store, held, .. } = &mut *self.founding;
-        for page in frame.pages.iter().filter(|_| last > after) {
-            let page = CopyPage::of(page)?.between(after, last);
-            for id in BTreeSet::from_iter(page.leases()) {
-                let ttl = frame.leases.get(&id);
-                if !store.has_lease(id)? {
-                    store.set_lease(id, Some(ttl.map_or(GUESSED_TTL, usable)))?;
-                    self.guessed.extend(ttl.is_none().then_some((id, frame.revision)));
-                }
+        if last > after {
+            for page in &frame.pages {
+                let page = CopyPage::of(page)?.between(after, last);
+                self.add_page(frame, &page)?;
             }
-            for span in held.spans().iter().filter(|span| span.overlaps(&page.span)) {
-                store.import_decoded(page.within(span))?;
-            }
-            store.flush()?;
         }
+
+        let store = &mut self.founding.store;
         for mark in frame.marks.iter().filter(|mark| mark.revision <= until) {
             times::add(store, *mark)?;
+        }
+        store.flush()
+    }
+
+    /// Adds the held keys of one page of a frame, after the leases to which they are attached.
+    fn add_page(&mut self, frame: &Frame, page: &CopyPage) -> Result<(), StoreError> {
+        let Founding { store, held, .. } = &mut *self.founding;
+        for id in BTreeSet::from_iter(page.leases()) {
+            if store.has_lease(id)? {
+                continue;
+            }
+            let ttl = frame.leases.get(&id);
+            store.set_lease(id, Some(ttl.map_or(GUESSED_TTL, usable)))?;
+            if ttl.is_none() {
+                self.guessed.insert(id, frame.revision);
+            }
+        }
+
+        for span in held.spans().iter().filter(|span| span.overlaps(&page.span)) {
+            store.import_decoded(page.within(span))?;
         }
         store.flush()
     }
@@ -121,9 +138,12 @@ impl<'f, K: Kv> Repetition<'f, K> {
                 *auth = AuthState::load(Some(users.clone()))?;
             }
         }
+
         let revision = store.revision();
         ended.extend(self.guessed.extract_if(.., |_, at| *at <= revision).map(|(id, _)| id));
-        ended.into_iter().try_for_each(|id| store.set_lease(id, None))?;
+        for id in ended {
+            store.set_lease(id, None)?;
+        }
         store.flush()
     }
 

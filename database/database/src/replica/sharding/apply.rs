@@ -18,6 +18,35 @@ use crate::replica::state::{Damaged, State};
 use crate::session::INTERNAL;
 use crate::shard_map::{NO_KEYS, ShardMap};
 
+/// This member's share of an operation.
+struct Share {
+    /// The keys to which it applies the operation.
+    spans: Vec<Span>,
+    /// The ranks of the shards whose results only other members have.
+    lacked: Vec<usize>,
+}
+
+impl Share {
+    /// The share of an operation on the shards with these `ranks`. `is_own` says whether a client
+    /// of this node waits for it.
+    fn of<K: Kv>(state: &State<K>, operation: &Operation, ranks: BTreeSet<usize>, is_own: bool) -> Share {
+        let is_held = |rank: &usize| state.holdings.held().covers(&state.map.span(*rank));
+        let (held, mut lacked): (Vec<usize>, Vec<usize>) = ranks.into_iter().partition(is_held);
+        if !has_results(operation) || state.has(ShardFlaw::ResultTooEarly) {
+            lacked.clear();
+        }
+
+        let mut spans: Vec<Span> = held.iter().map(|rank| state.map.span(*rank)).collect();
+        if matches!(operation, Operation::LeaseRevoke { .. }) {
+            spans = state.holdings.held().spans().to_vec();
+        } else if is_own && spans.is_empty() && lacked.is_empty() {
+            // This part is the course of the operation, without any results.
+            spans.push(NO_KEYS);
+        }
+        Share { spans, lacked }
+    }
+}
+
 impl Sharding {
     /// Applies an envelope of `size` bytes with an operation on keys, which takes a revision unless
     /// it is refused. This node's client is answered now or later.
@@ -41,8 +70,8 @@ impl Sharding {
             return Ok(());
         }
 
-        let own = ((envelope.origin, envelope.boot) == (base.state.config.me, base.state.boot))
-            .then_some(envelope.sequence);
+        let is_own = envelope.origin == base.state.config.me && envelope.boot == base.state.boot;
+        let own = is_own.then_some(envelope.sequence);
         let keeps_permission = decided.is_some() && base.state.has(ShardFlaw::DecisionKeepsPermission);
         // The keys of leases are left to the decision.
         let permitted =
@@ -50,6 +79,8 @@ impl Sharding {
         if permitted.is_ok() {
             base.state.lease_spans.note(operation);
         }
+
+        // The short way, on which nobody waits for a result from this member.
         if permitted.is_ok()
             && own.is_none()
             && decided.is_none()
@@ -59,47 +90,44 @@ impl Sharding {
             if spans.is_empty() {
                 base.persistence.discount_foreign_entry(&base.state.config, index.0, size);
             }
-            self.apply_parts(base, index, operation, None, spans, batch).map(drop)?;
+            let _ = self.apply_parts(base, index, operation, None, spans, batch)?;
             base.state.sessions.record(&envelope);
             return Ok(());
         }
-        let ranks = ranks_of(&base.state.map, operation, decided.map(|decided| &decided.decision));
-        let is_open = decided
-            .map_or_else(|| needs_decision(&base.state, caller, operation, &ranks), |it| it.is_outdated);
+
+        // Without a current decision the entry has no effect, and its origin proposes it again.
+        let decision = decided.map(|decided| &decided.decision);
+        let ranks = ranks_of(&base.state.map, operation, decision);
+        let is_open = match decided {
+            Some(decided) => decided.is_outdated,
+            None => needs_decision(&base.state, caller, operation, &ranks),
+        };
         if permitted.is_ok() && is_open {
             if let Some(sequence) = own {
                 self.reads.begin_decision(&base.state, sequence, caller.clone(), operation.clone());
             }
             return Ok(());
         }
+
         if let Some(sequence) = own {
             batch.applied.sequences.push(sequence);
             self.reads.end_decision(sequence);
         }
         let is_denied = decided.is_some_and(|decided| decided.may_use_leases == Some(false));
-        if let Err(error) = permitted.and(if is_denied { Err(AuthError::Denied) } else { Ok(()) }) {
+        let lease_permission = if is_denied { Err(AuthError::Denied) } else { Ok(()) };
+        if let Err(error) = permitted.and(lease_permission) {
             base.state.sessions.record(&envelope);
             base.state.tally.count(operation, None, 0);
-            batch.denied.extend(matches!(operation, Operation::Txn(_)).then(|| envelope.name()));
-            batch.replies.extend(own.map(|sequence| (RequestId(sequence), Reply::Denied(error))));
+            if matches!(operation, Operation::Txn(_)) {
+                batch.denied.push(envelope.name());
+            }
+            if let Some(sequence) = own {
+                batch.replies.push((RequestId(sequence), Reply::Denied(error)));
+            }
             return Ok(());
         }
-        let decision = decided.map(|decided| &decided.decision);
-        let (held, mut lacked): (Vec<usize>, Vec<usize>) = ranks
-            .into_iter()
-            .partition(|rank| base.state.holdings.held().covers(&base.state.map.span(*rank)));
-        let has_results = has_results(operation);
-        if !has_results || base.state.has(ShardFlaw::ResultTooEarly) {
-            lacked.clear();
-        }
-        let mut spans: Vec<Span> = held.iter().map(|rank| base.state.map.span(*rank)).collect();
-        let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
-        if is_revocation {
-            spans = base.state.holdings.held().spans().to_vec();
-        } else if own.is_some() && spans.is_empty() && lacked.is_empty() {
-            // This part is the course of the operation, without any results.
-            spans.push(NO_KEYS);
-        }
+
+        let Share { spans, lacked } = Share::of(&base.state, operation, ranks, is_own);
         let parts = self.apply_parts(base, index, operation, decision, &spans, batch)?;
         base.state.sessions.record(&envelope);
         match own {
@@ -107,7 +135,7 @@ impl Sharding {
                 let known = parts.map(|parts| spans.into_iter().zip(parts).collect());
                 self.results.gather(base, &mut self.calls, index, sequence, operation, known, &lacked, batch);
             }
-            None if has_results && envelope.origin != INTERNAL => {
+            None if has_results(operation) && envelope.origin != INTERNAL => {
                 self.results.keep(&base.state, index, spans, parts)
             }
             None => {}
@@ -115,6 +143,8 @@ impl Sharding {
         Ok(())
     }
 
+    /// Applies an operation to some spans. The inner error is the store's refusal, which takes a
+    /// revision too.
     fn apply_parts<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -134,6 +164,7 @@ impl Sharding {
         // Members that apply different parts agree on the revisions only because of this.
         let after = state.store.revision();
         assert!(after == before + 1, "expected the revision after {before} for entry {index}, found {after}");
+
         match applied.parts.as_deref() {
             // A replay may find this member with more keys, and then needs the path.
             Ok([]) if matches!(operation, Operation::Txn(_)) => state.note_outcome(FirstOutcome::Unknown),
@@ -142,6 +173,7 @@ impl Sharding {
             Err(error) if error.is_fatal() => state.note_outcome(FirstOutcome::Unknown),
             Err(_) => state.note_outcome(FirstOutcome::Unchanged),
         }
+
         self.watches.note_changes(base, operation, decision);
         if let (Operation::LeaseRevoke { id }, Ok(_)) = (operation, &applied.parts) {
             batch.applied.leases.push((*id, None));
@@ -167,7 +199,13 @@ fn spans_without_results<K: Kv>(
         Operation::Put(put) => holdings.held().contains(&put.key),
         _ => holdings.held().contains(&map.shards[map.only_rank(operation)?].start),
     };
-    if is_held { (!has_results(operation)).then_some(&ALL) } else { Some(&[]) }
+    if !is_held {
+        Some(&[])
+    } else if has_results(operation) {
+        None
+    } else {
+        Some(&ALL)
+    }
 }
 
 /// The shards that an operation concerns: on the path of its decision, or in any way.

@@ -28,15 +28,24 @@ const ANY_ENTRY: Index = Index(0);
 
 #[derive(Default)]
 pub(in crate::replica) struct Backups {
-    /// The revision that the members were last asked to keep, and when to ask them again.
-    pinned: Option<(Revision, Duration)>,
+    pinned: Option<Pinned>,
     /// The pages that come in parts.
     open: BTreeMap<RequestId, Gathering>,
 }
 
+/// The revision that the members were last asked to keep.
+struct Pinned {
+    revision: Revision,
+    /// When to ask them again.
+    due: Duration,
+}
+
 struct Gathering {
-    /// The request for the first shard alone, with its rank.
-    fallback: (usize, Request),
+    /// The request for the first shard alone, in case a part fails.
+    fallback: Request,
+    /// The rank of that shard.
+    first_rank: usize,
+    /// The number of all parts.
     awaited: usize,
     /// The parts so far; `None` for one that has failed.
     parts: Vec<Option<CopyPage>>,
@@ -49,24 +58,32 @@ impl Backups {
         base: &Base<K>,
         calls: &mut Calls,
         id: RequestId,
-        (span, cursor): (Span, CopyCursor),
-        (compacted, until): (Revision, Revision),
+        span: Span,
+        cursor: CopyCursor,
+        compacted: Revision,
+        until: Revision,
     ) {
         let state = &base.state;
-        if self.pinned.is_none_or(|(revision, due)| revision != compacted || due <= state.now) {
-            self.pinned = Some((compacted, state.now + state.config.sharding.report_every));
+        let is_pinned =
+            self.pinned.as_ref().is_some_and(|pinned| pinned.revision == compacted && state.now < pinned.due);
+        if !is_pinned {
+            let due = state.now + state.config.sharding.report_every;
+            self.pinned = Some(Pinned { revision: compacted, due });
             for member in state.point.configuration.members() {
                 calls.send(&state.config, member, ShardMessage::Pin(compacted));
             }
         }
+
         let rank = state.map.rank(&span.start);
         let first =
             Request::Copy { span: span.intersection(&state.map.span(rank)), cursor: cursor.clone(), until };
         let Some((span, sources)) = sources_of(base, &span, &cursor) else {
             return ask_every_replica(base, calls, id, rank, first);
         };
-        self.open
-            .insert(id, Gathering { fallback: (rank, first), awaited: sources.len(), parts: Vec::new() });
+
+        let gathering =
+            Gathering { fallback: first, first_rank: rank, awaited: sources.len(), parts: Vec::new() };
+        self.open.insert(id, gathering);
         for (member, ranks) in sources {
             let parts: SpanSet =
                 ranks.into_iter().map(|rank| span.intersection(&state.map.span(rank))).collect();
@@ -80,7 +97,8 @@ impl Backups {
         &mut self,
         base: &Base<K>,
         calls: &mut Calls,
-        (id, response): (RequestId, Option<Response>),
+        id: RequestId,
+        response: Option<Response>,
         out: &mut Output<Node>,
     ) {
         let Some(mut gathering) = self.open.remove(&id) else { return };
@@ -90,15 +108,20 @@ impl Backups {
         } else {
             gathering.parts.push(page.and_then(|page| CopyPage::of(&page).ok()));
             if gathering.parts.len() < gathering.awaited {
-                return drop(self.open.insert(id, gathering));
+                self.open.insert(id, gathering);
+                return;
             }
-            gathering.parts.into_iter().collect::<Option<Vec<_>>>().and_then(|parts| CopyPage::merge(&parts))
+            let parts: Option<Vec<CopyPage>> = gathering.parts.into_iter().collect();
+            parts.and_then(|parts| CopyPage::merge(&parts))
         };
-        let (rank, first) = gathering.fallback;
+
         match page {
             Some(page) => out.reply(id, reply(base.state.store.revision(), Some(Response::Copy(page)))),
-            // The shard may have been split meanwhile, so its rank only says whom to ask.
-            None => ask_every_replica(base, calls, id, rank.min(base.state.map.shards.len() - 1), first),
+            None => {
+                // The shard may have been split meanwhile, so its rank only says whom to ask.
+                let rank = gathering.first_rank.min(base.state.map.shards.len() - 1);
+                ask_every_replica(base, calls, id, rank, gathering.fallback);
+            }
         }
     }
 }
@@ -118,19 +141,28 @@ fn sources_of<K: Kv>(
     span: &Span,
     cursor: &CopyCursor,
 ) -> Option<(Span, BTreeMap<NodeId, Vec<usize>>)> {
-    let (map, mut room) = (&state.map, STARTS_BYTES_MAX);
-    let fits =
-        |rank: &usize| room.checked_sub(map.shards[*rank].start.len()).inspect(|left| room = *left).is_some();
-    let ranks: Vec<usize> = map.ranks(span).take_while(fits).collect();
+    let map = &state.map;
+    let mut ranks = Vec::new();
+    let mut bytes = 0;
+    for rank in map.ranks(span) {
+        bytes += map.shards[rank].start.len();
+        if bytes > STARTS_BYTES_MAX {
+            break;
+        }
+        ranks.push(rank);
+    }
     let [_, .., last] = ranks[..] else { return None };
     let span = span.intersection(&Span { end: map.span(last).end, ..span.clone() });
+
+    // Old versions come from the one shard at the cursor, and changes from all shards.
     let needed = match cursor.next_key().map(|key| key.max(&span.start)) {
-        Some(key) => vec![span.contains(key).then(|| map.rank(key))?],
+        Some(key) if span.contains(key) => vec![map.rank(key)],
+        Some(_) => return None,
         None => ranks,
     };
-    let (sources, others) = reports.cover(state, needed.into_iter(), &BTreeSet::new(), 0);
-    (others.is_empty() && sources.keys().all(|member| reports.is_current(state, *member)))
-        .then_some((span, sources))
+    let cover = reports.cover(state, needed.into_iter(), &BTreeSet::new(), 0);
+    let are_all_current = cover.shares.keys().all(|member| reports.is_current(state, *member));
+    (cover.others.is_empty() && are_all_current).then_some((span, cover.shares))
 }
 
 /// The reply for the driver, at a store of this revision.

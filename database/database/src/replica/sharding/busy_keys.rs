@@ -39,6 +39,7 @@ impl BusyKeys {
             self.keys.clear();
             return BTreeMap::new();
         }
+
         self.sample(state, before.max(state.store.compacted()));
         let mut by_rank = BTreeMap::<u32, Vec<Bytes>>::new();
         for key in &self.keys {
@@ -57,17 +58,22 @@ impl BusyKeys {
             let revision = after + 1 + self.draw(self.revision.abs_diff(after)) as Revision;
             // A sample can do without history that is damaged.
             let Ok(page) = view.history(&KeyRange::all(), revision, false, ONE_REVISION) else { continue };
-            if let Some(event) = page.events.get(self.draw(page.events.len().max(1) as u64) as usize) {
+            let place = self.draw(page.events.len().max(1) as u64) as usize;
+            if let Some(event) = page.events.get(place) {
                 let key = &event.kv.key;
                 self.keys.push_back(Bytes::copy_from_slice(&key[..key.len().min(PREFIX_BYTES_MAX)]));
             }
         }
-        self.keys.drain(..self.keys.len().saturating_sub(SAMPLES_MAX));
+
+        let surplus = self.keys.len().saturating_sub(SAMPLES_MAX);
+        self.keys.drain(..surplus);
     }
 
     /// A number below `bound`.
     fn draw(&mut self, bound: u64) -> u64 {
         self.draws += 1;
-        ((u128::from(self.draws.wrapping_mul(SCATTER)) * u128::from(bound)) >> 64) as u64
+        // The scattered number is a fraction of 2^64, and the result is that fraction of the bound.
+        let fraction = self.draws.wrapping_mul(SCATTER);
+        ((u128::from(fraction) * u128::from(bound)) >> u64::BITS) as u64
     }
 }

@@ -50,8 +50,10 @@ pub(super) enum Owner {
 /// Names a lane of [watches](super::watches).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LaneKey {
-    /// The first rank, and the one after the last.
-    pub ranks: (usize, usize),
+    /// The rank of its first shard.
+    pub start: usize,
+    /// The rank after that of its last shard.
+    pub end: usize,
     /// Watches that read old history have lanes of their own, so that they delay no new events.
     pub is_old: bool,
 }
@@ -64,6 +66,7 @@ pub(super) struct Ended {
 
 #[derive(Default)]
 pub(in crate::replica) struct Calls {
+    /// The last number that was given to a call, a parked request or a response in pieces.
     last: u64,
     open: BTreeMap<u64, Call>,
     /// Requests of other members, by the entry that they wait for and their arrival.
@@ -89,13 +92,28 @@ struct Call {
     deadline: Duration,
     /// The response that the owner gets if no further member has a better one.
     fallback: Option<Response>,
-    /// The pieces that have arrived, after their sender and the number of their response.
-    pieces: ((NodeId, u64), Vec<u8>),
+    pieces: Pieces,
+}
+
+/// The beginning of a large response, as far as it has arrived.
+#[derive(Default)]
+struct Pieces {
+    sender: NodeId,
+    /// The number that the sender has given the response.
+    response: u64,
+    bytes: Vec<u8>,
+}
+
+/// Where the response to a request goes.
+#[derive(Clone, Copy)]
+pub(super) struct ReturnAddress {
+    pub member: NodeId,
+    pub call: CallName,
 }
 
 /// A request that waits for its entry.
 pub(super) struct Parked {
-    pub caller: (NodeId, CallName),
+    pub caller: ReturnAddress,
     pub request: Request,
     pub page_bytes: u64,
     deadline: Duration,
@@ -106,13 +124,20 @@ impl Call {
     fn assemble(&mut self, from: NodeId, response: Response) -> Option<Response> {
         let Response::Piece { response, offset, bytes, is_last } = response else { return Some(response) };
         if offset == 0 {
-            self.pieces = ((from, response), Vec::new());
+            self.pieces = Pieces { sender: from, response, bytes: Vec::new() };
         }
-        if self.pieces.0 != (from, response) || self.pieces.1.len() as u64 != offset {
+        let pieces = &mut self.pieces;
+        let is_next =
+            pieces.sender == from && pieces.response == response && pieces.bytes.len() as u64 == offset;
+        if !is_next {
             return None;
         }
-        self.pieces.1.extend_from_slice(&bytes);
-        is_last.then(|| Response::from_bytes(std::mem::take(&mut self.pieces.1).into()))?
+
+        pieces.bytes.extend_from_slice(&bytes);
+        if !is_last {
+            return None;
+        }
+        Response::from_bytes(std::mem::take(&mut pieces.bytes).into())
     }
 }
 
@@ -143,6 +168,7 @@ impl Calls {
             index <= applied || state.config.flaws.apply_again_after_restart,
             "expected a call about an entry up to the applied {applied}, found one about {index}"
         );
+
         self.last += 1;
         let call = Call {
             owner,
@@ -152,7 +178,7 @@ impl Calls {
             asked: Asked::default(),
             deadline: Duration::ZERO,
             fallback: None,
-            pieces: ((NodeId(0), 0), Vec::new()),
+            pieces: Pieces::default(),
         };
         self.open.insert(self.last, call);
         self.ask(state, self.last);
@@ -162,16 +188,21 @@ impl Calls {
     pub(super) fn take_response<K: Kv>(
         &mut self,
         state: &State<K>,
-        (from, (boot, number)): (NodeId, CallName),
+        from: NodeId,
+        (boot, number): CallName,
         response: Response,
     ) -> Option<Ended> {
-        let call = self.open.get_mut(&number).filter(|_| boot == state.boot)?;
+        if boot != state.boot {
+            return None;
+        }
+        let call = self.open.get_mut(&number)?;
         let response = call.assemble(from, response)?;
         if from == call.asked.member {
             // A page of a copy may be full of the changes of other keys, which are left out.
             let is_full = matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
             self.page_sizes.note_response(call.asked, is_full, state.now, &state.config.sharding);
         }
+
         match (&call.request, &response) {
             (_, Response::Lacking) => {}
             // Another replica may have more history: a new one has the least.
@@ -199,7 +230,9 @@ impl Calls {
     pub(super) fn tick(&mut self, now: Duration) -> Vec<u64> {
         self.parked.retain(|_, parked| parked.deadline >= now);
         let late = self.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
-        late.for_each(|call| self.page_sizes.note_timeout(call.asked));
+        for call in late {
+            self.page_sizes.note_timeout(call.asked);
+        }
         self.numbers_of(|call| call.deadline < now)
     }
 
@@ -217,7 +250,7 @@ impl Calls {
     pub(super) fn park<K: Kv>(
         &mut self,
         state: &State<K>,
-        caller: (NodeId, CallName),
+        caller: ReturnAddress,
         index: Index,
         page_bytes: u64,
         request: Request,
@@ -225,6 +258,7 @@ impl Calls {
         if self.parked.len() >= PARKED_MAX {
             return self.respond(&state.config, caller, Response::Lacking);
         }
+
         self.last += 1;
         let index = if state.has(ShardFlaw::ReadSkipsReplica) { Index(0) } else { index };
         let deadline = state.now + state.config.sharding.call_timeout * 2 * LAST_TIMEOUTS;
@@ -238,26 +272,35 @@ impl Calls {
 
     /// The oldest such request.
     pub(super) fn take_due_request(&mut self, applied: Index) -> Option<Parked> {
-        self.parked.first_entry().filter(|first| first.key().0 <= applied).map(|first| first.remove())
+        if !self.has_due_request(applied) {
+            return None;
+        }
+        self.parked.pop_first().map(|(_, parked)| parked)
     }
 
     /// Sends a response, in pieces if it is large.
     pub(super) fn respond(
         &mut self,
         config: &ReplicaConfig,
-        (to, call): (NodeId, CallName),
+        ReturnAddress { member: to, call }: ReturnAddress,
         response: Response,
     ) {
         let piece_bytes = config.sharding.piece_bytes;
         if to == config.me || response.bytes() <= piece_bytes {
             return self.send(config, to, ShardMessage::Response { call, response });
         }
+
         self.last += 1;
-        let (number, encoded) = (self.last, response.to_bytes());
+        let number = self.last;
+        let encoded = response.to_bytes();
         for offset in (0..encoded.len()).step_by(piece_bytes) {
             let end = encoded.len().min(offset + piece_bytes);
-            let (bytes, is_last) = (encoded.slice(offset..end), end == encoded.len());
-            let response = Response::Piece { response: number, offset: offset as u64, bytes, is_last };
+            let response = Response::Piece {
+                response: number,
+                offset: offset as u64,
+                bytes: encoded.slice(offset..end),
+                is_last: end == encoded.len(),
+            };
             self.send(config, to, ShardMessage::Response { call, response });
         }
     }
@@ -289,7 +332,10 @@ impl Calls {
     pub(super) fn flush(&mut self, out: &mut Output<Node>) {
         let local = self.local.len();
         assert!(local == 0, "expected no message of a member to itself at the end of a job, found {local}");
-        if let Some(&(index, _)) = self.parked.keys().next_back().filter(|(index, _)| *index > self.awaited) {
+
+        if let Some(&(index, _)) = self.parked.keys().next_back()
+            && index > self.awaited
+        {
             self.awaited = index;
             out.done(Done::Awaited(index));
         }
@@ -305,27 +351,30 @@ impl Calls {
         let config = &state.config.sharding;
         let Some(call) = self.open.get_mut(&number) else { return };
         let Some(&member) = call.members.front() else { return };
+
         // Copies and watches have no client that would give up before.
         let may_wait =
             matches!(call.request, Request::Copy { .. } | Request::CopyParts { .. } | Request::Events(_));
         let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };
         let timeouts = if call.members.len() == 1 { LAST_TIMEOUTS * patience } else { 1 };
         call.deadline = state.now + config.call_timeout * timeouts;
+
         let limit = page_sizes::limit(&call.request, config).min(page_sizes::room(&call.request, state));
         let bytes = if member == state.config.me { limit } else { self.page_sizes.of(member, limit) };
         call.asked = Asked { member, at: state.now, bytes };
-        let (index, page_bytes, request) = (call.index, bytes as u64, call.request.clone());
-        self.send(
-            &state.config,
-            member,
-            ShardMessage::Request { call: (state.boot, number), index, page_bytes, request },
-        );
+
+        let message = ShardMessage::Request {
+            call: (state.boot, number),
+            index: call.index,
+            page_bytes: bytes as u64,
+            request: call.request.clone(),
+        };
+        self.send(&state.config, member, message);
     }
 
     fn end(&mut self, number: u64, response: Option<Response>) -> Option<Ended> {
-        self.open
-            .remove(&number)
-            .map(|call| Ended { owner: call.owner, response: response.or(call.fallback) })
+        let call = self.open.remove(&number)?;
+        Some(Ended { owner: call.owner, response: response.or(call.fallback) })
     }
 
     fn numbers_of(&self, is_wanted: impl Fn(&Call) -> bool) -> Vec<u64> {

@@ -36,6 +36,7 @@ const UNPERSISTED_FACTOR_MAX: usize = 4;
 
 #[derive(Default)]
 pub(in crate::replica) struct Copies {
+    /// The number of the newest copy.
     last: u64,
     open: BTreeMap<u64, ShardCopy>,
     /// No further shard can be copied now. This saves a walk over the map at every message.
@@ -54,16 +55,26 @@ struct ShardCopy {
     source: Option<NodeId>,
     /// The members that have failed since the last page, and whether they can never give the next.
     failed: BTreeMap<NodeId, bool>,
-    /// The open request: a partial span, its cursor, and this member's revision at the time.
-    asked: Option<(Span, CopyCursor, Revision)>,
+    asked: Option<AskedPage>,
     /// The starts of the partial spans whose last page has reached the requested revision.
     near: BTreeSet<Bytes>,
+    /// The length of its last pause, in timeouts of a call.
     pauses: u32,
     /// The next request waits for a tick.
     waits: bool,
 }
 
+/// The open request of a copy.
+struct AskedPage {
+    /// A partial span of the shard.
+    span: Span,
+    cursor: CopyCursor,
+    /// This member's revision at the time of the request.
+    until: Revision,
+}
+
 struct Pause {
+    /// The number of the copy whose last pages are awaited.
     copy: u64,
     deadline: Duration,
     entries: Vec<Entry>,
@@ -117,7 +128,9 @@ impl Copies {
         loop {
             self.begin_copies(base, calls);
             let numbers: Vec<u64> = self.open.keys().copied().collect();
-            numbers.into_iter().for_each(|number| self.advance_copy(base, calls, number, out));
+            for number in numbers {
+                self.advance_copy(base, calls, number, out);
+            }
             let ends_pause = self.pause.as_ref().is_some_and(|pause| {
                 self.open.get(&pause.copy).is_none_or(|copy| copy.waits)
                     || pause.deadline < base.state.now
@@ -131,7 +144,9 @@ impl Copies {
 
     pub(super) fn tick(&mut self, config: &ShardingConfig) {
         self.debt = self.debt.saturating_sub(config.copy_bytes_per_tick());
-        self.open.values_mut().for_each(|copy| copy.waits = false);
+        for copy in self.open.values_mut() {
+            copy.waits = false;
+        }
         self.is_reviewed = false;
     }
 
@@ -143,7 +158,7 @@ impl Copies {
         out: &mut Output<Node>,
     ) {
         let Some(copy) = self.open.get_mut(&number) else { return };
-        let (Some((span, cursor, until)), Some(source)) = (copy.asked.take(), copy.source) else {
+        let (Some(AskedPage { span, cursor, until }), Some(source)) = (copy.asked.take(), copy.source) else {
             panic!("expected a page that was asked for, found another one of {:?}", copy.span)
         };
         let state = &mut base.state;
@@ -151,9 +166,13 @@ impl Copies {
             copy.failed.insert(source, matches!(response, Some(Response::Compacted(_))));
             return;
         };
+
         let next = match state.store.import_page(&span, &cursor, &page) {
             // The page is asked for again after the repair.
-            Err(error) if error.is_damage() => return copy.waits = true,
+            Err(error) if error.is_damage() => {
+                copy.waits = true;
+                return;
+            }
             // If no source has a page that fits, the earlier pages are at fault.
             Err(error) if !error.is_fatal() => {
                 copy.failed.insert(source, true);
@@ -161,6 +180,7 @@ impl Copies {
             }
             next => expect_engine(next),
         };
+
         copy.failed.clear();
         if next.complete_up_to() >= Some(until) {
             copy.near.insert(span.start.clone());
@@ -168,10 +188,12 @@ impl Copies {
             // Without progress, the source has yet to expand a range tombstone.
             copy.waits = next == cursor;
         }
+
         copy.progress.bytes += page.len() as u64;
         self.debt += page.len() as u64;
         state.tally.copied_bytes += page.len() as u64;
         base.persistence.bytes += page.len();
+
         state.holdings.set_partial(&mut state.store, span, next);
         expect_engine(state.store.flush());
         state.compacting = true;
@@ -188,10 +210,13 @@ impl Copies {
 
     /// Begins to copy further shards. Those that count on this member as a replica come first.
     fn begin_copies<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
-        if std::mem::replace(&mut self.is_reviewed, true) {
+        if self.is_reviewed {
             return;
         }
-        let (me, State { map, holdings, .. }) = (base.state.config.me, &base.state);
+        self.is_reviewed = true;
+
+        let State { map, holdings, .. } = &base.state;
+        let me = base.state.config.me;
         let is_lacked = |span: &Span| {
             !holdings.held().covers(span)
                 && !holdings.is_dropped(span)
@@ -200,8 +225,10 @@ impl Copies {
         let mut lacked: Vec<_> =
             map.iter().filter(|(span, shard)| shard.names(me) && is_lacked(span)).collect();
         lacked.sort_by_key(|(_, shard)| !shard.replicas.contains(&me));
+
         let spans = lacked.into_iter().map(|(span, _)| span).filter(|span| !sources(base, span).is_empty());
-        for span in spans.take(COPIES_MAX - self.open.len()).collect::<Vec<_>>() {
+        let chosen: Vec<Span> = spans.take(COPIES_MAX - self.open.len()).collect();
+        for span in chosen {
             self.begin_copy(base, calls, span);
         }
     }
@@ -210,16 +237,21 @@ impl Copies {
         if let Some(other) = self.open.values().find(|copy| copy.span.overlaps(&span)) {
             panic!("expected one copy of {span:?} at a time, found another of {:?}", other.span);
         }
+
+        // The keys of which the store has nothing are copied from their oldest versions on.
         let State { store, holdings, .. } = &mut base.state;
         let parts = holdings.partial_in(&span);
         let is_catching_up = parts.iter().any(|(_, cursor)| cursor.complete_up_to().is_some());
-        let absent = SpanSet::from_iter([span.clone()]).without(&parts.into_iter().map(|it| it.0).collect());
+        let partial: SpanSet = parts.into_iter().map(|(part, _)| part).collect();
+        let absent = SpanSet::from_iter([span.clone()]).without(&partial);
         for part in absent.spans() {
             holdings.set_partial(store, part.clone(), CopyCursor::new(store.compacted()));
         }
+
         self.last += 1;
         if !is_catching_up {
-            let (state, request) = (&base.state, Request::CopySize { span: span.clone() });
+            let state = &base.state;
+            let request = Request::CopySize { span: span.clone() };
             calls.call(state, Owner::CopySize(self.last), sources(base, &span), state.point.index, request);
         }
         let copy = ShardCopy {
@@ -243,24 +275,30 @@ impl Copies {
         out: &mut Output<Node>,
     ) {
         let is_flawed = base.state.has(ShardFlaw::CopyTooNew);
-        let (revision, may_request) = (base.state.store.revision(), self.may_request_page(base, number));
+        let revision = base.state.store.revision();
+        let may_request = self.may_request_page(base, number);
         let Copies { open, pause, .. } = self;
         let Some(copy) = open.get_mut(&number).filter(|copy| copy.asked.is_none() && !copy.waits) else {
             return;
         };
+
+        let is_complete = |cursor: &CopyCursor| {
+            cursor.complete_up_to().is_some_and(|up_to| up_to == revision || (is_flawed && up_to > revision))
+        };
         let mut parts = base.state.holdings.partial_in(&copy.span);
-        parts.retain(|(_, cursor)| {
-            !cursor.complete_up_to().is_some_and(|up_to| up_to == revision || (is_flawed && up_to > revision))
-        });
-        let Some((span, cursor)) = parts.into_iter().min_by_key(|(span, _)| copy.near.contains(&span.start))
-        else {
+        parts.retain(|(_, cursor)| !is_complete(cursor));
+        // The parts that are near the end come last, since they need a pause.
+        let next = parts.into_iter().min_by_key(|(span, _)| copy.near.contains(&span.start));
+        let Some((span, cursor)) = next else {
             let span = copy.span.clone();
             self.end_copy(number);
             base.state.holdings.hold(&mut base.state.store, span);
             base.reports.report_soon();
             return base.persist_holdings(out);
         };
-        if !may_request && pause.as_ref().is_none_or(|pause| pause.copy != number) {
+
+        let is_pausing = pause.as_ref().is_some_and(|pause| pause.copy == number);
+        if !may_request && !is_pausing {
             return;
         }
         if copy.near.contains(&span.start) && pause.is_none() {
@@ -293,21 +331,21 @@ impl Copies {
         span: Span,
         cursor: CopyCursor,
     ) {
-        let (sources, until) = (sources(base, &span), base.state.store.revision());
+        let sources = sources(base, &span);
+        let until = base.state.store.revision();
         let Some(copy) = self.open.get_mut(&number) else { return };
+
+        // The last source is kept, unless it has failed.
         let untried = sources.iter().copied().filter(|member| !copy.failed.contains_key(member));
         copy.source = untried.min_by_key(|member| Some(*member) != copy.source);
         if let Some(source) = copy.source {
-            copy.asked = Some((span.clone(), cursor.clone(), until));
+            copy.asked = Some(AskedPage { span: span.clone(), cursor: cursor.clone(), until });
             let request = Request::Copy { span, cursor, until };
-            return calls.call(
-                &base.state,
-                Owner::Copy(number),
-                vec![source],
-                base.state.point.index,
-                request,
-            );
+            calls.call(&base.state, Owner::Copy(number), vec![source], base.state.point.index, request);
+            return;
         }
+
+        // All sources have failed. If none can ever give the page, the span is copied anew.
         let is_swept = !sources.is_empty() && sources.iter().all(|member| copy.failed[member]);
         copy.failed.clear();
         copy.waits = true;

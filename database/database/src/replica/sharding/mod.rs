@@ -33,7 +33,7 @@ mod watches;
 use synod_machine::{NodeId, Output};
 use synod_storage::kv::{Kv, Span};
 
-use self::calls::{Calls, Ended, Owner};
+use self::calls::{Calls, Ended, Owner, ReturnAddress};
 use super::base::Base;
 use super::state::{State, expect_engine};
 use crate::node::{Done, Node};
@@ -67,14 +67,17 @@ impl Sharding {
     ) {
         base.state.now += base.state.config.sharding.tick;
         base.state.leader = leader;
+
         base.persist_holdings(out);
         self.copies.tick(&base.state.config.sharding);
         self.pins.tick(&mut base.state);
         self.report(base, is_log_large, out);
         self.planning.tick(base, &mut self.calls, out);
+
         let late = self.calls.tick(base.state.now);
-        let slow = late.iter().filter_map(|number| self.calls.member_of(*number));
-        slow.for_each(|member| base.reports.note_timeout(&base.state, member));
+        for member in late.iter().filter_map(|number| self.calls.member_of(*number)) {
+            base.reports.note_timeout(&base.state, member);
+        }
         self.pass_on(base, late, out);
         self.reads.tick(base, &mut self.calls, out);
         self.results.tick(base, &mut self.calls, out);
@@ -90,7 +93,9 @@ impl Sharding {
         out: &mut Output<Node>,
     ) {
         base.reports.note_heard(&base.state, from);
-        messages.decode().for_each(|message| self.handle(base, from, message, out));
+        for message in messages.decode() {
+            self.handle(base, from, message, out);
+        }
     }
 
     /// Greets a peer whose link has come up, or moves the calls away from one whose link is down.
@@ -98,16 +103,19 @@ impl Sharding {
         if up {
             base.reports.forget(peer);
             let report = base.reports.own(&base.state, self.copies.progress());
-            return self.calls.send(&base.state.config, peer, ShardMessage::Report(report));
+            self.calls.send(&base.state.config, peer, ShardMessage::Report(report));
+        } else {
+            base.reports.note_down(peer);
+            self.pass_on(base, self.calls.waiting_for(peer), out);
         }
-        base.reports.note_down(peer);
-        self.pass_on(base, self.calls.waiting_for(peer), out);
     }
 
     /// Continues after a snapshot of the shared state, which has applied these proposals of this
     /// node.
     pub fn follow_snapshot<K: Kv>(&mut self, base: &mut Base<K>, sequences: &[u64]) {
-        sequences.iter().for_each(|sequence| self.reads.end_decision(*sequence));
+        for sequence in sequences {
+            self.reads.end_decision(*sequence);
+        }
         base.state.follow_map();
         self.copies.review(&base.state);
         expect_engine(base.state.store.flush());
@@ -150,7 +158,9 @@ impl Sharding {
                 self.calls.send(&state.config, peer, ShardMessage::Report(own.clone()));
             }
         }
-        out.done.extend(reports.settle(state, &own, is_log_large).map(Done::ShardChange));
+        if let Some(change) = reports.settle(state, &own, is_log_large) {
+            out.done(Done::ShardChange(change));
+        }
     }
 
     fn handle<K: Kv>(
@@ -162,10 +172,11 @@ impl Sharding {
     ) {
         match message {
             ShardMessage::Request { call, index, page_bytes, request } => {
-                self.calls.park(&base.state, (from, call), index, page_bytes, request)
+                let caller = ReturnAddress { member: from, call };
+                self.calls.park(&base.state, caller, index, page_bytes, request)
             }
             ShardMessage::Response { call, response } => {
-                if let Some(ended) = self.calls.take_response(&base.state, (from, call), response) {
+                if let Some(ended) = self.calls.take_response(&base.state, from, call, response) {
                     self.end_call(base, ended, out);
                 }
             }
@@ -194,15 +205,15 @@ impl Sharding {
         let calls = &mut self.calls;
         match owner {
             Owner::Backup(id) => out.reply(id, backups::reply(base.state.store.revision(), response)),
-            Owner::BackupPart(id) => self.backups.take_part(base, calls, (id, response), out),
+            Owner::BackupPart(id) => self.backups.take_part(base, calls, id, response, out),
             Owner::Read { read, scan, part } => {
-                self.reads.take_page(base, calls, read, (scan, part), response, out)
+                self.reads.take_page(base, calls, read, scan, part, response, out)
             }
-            Owner::Result { entry, part } => self.results.take(base, calls, (entry, part), response, out),
+            Owner::Result { entry, part } => self.results.take(base, calls, entry, part, response, out),
             Owner::Copy(copy) => self.copies.take_page(base, copy, response, out),
             Owner::CopySize(copy) => self.copies.take_size(copy, response),
             Owner::Watches { lane, fetch, part } => {
-                self.watches.take_events(base, lane, (fetch, part), response, out)
+                self.watches.take_events(base, lane, fetch, part, response, out)
             }
         }
     }
@@ -226,8 +237,8 @@ impl Sharding {
     }
 
     fn serve<K: Kv>(&mut self, state: &mut State<K>, request: Request, page_bytes: u64) -> Response {
-        let bytes =
-            page_bytes.min(page_sizes::limit(&request, &state.config.sharding) as u64).max(1) as usize;
+        let limit = page_sizes::limit(&request, &state.config.sharding);
+        let bytes = page_bytes.min(limit as u64).max(1) as usize;
         let holds = |span: &Span| state.holdings.held().covers(span);
         match request {
             // Corrupt data must not spread.
@@ -248,13 +259,12 @@ impl Sharding {
                 Response::CopySize(bytes.map_or(0, |bytes| bytes[state.map.ranks(&span)].iter().sum()))
             }
             Request::Copy { span, cursor, until } if holds(&span) => {
-                let response =
-                    serve::copy(state, (&span, std::slice::from_ref(&span)), &cursor, until, bytes);
+                let response = serve::copy(state, &span, std::slice::from_ref(&span), &cursor, until, bytes);
                 self.pins.pin_for(state, &cursor, &response);
                 response
             }
             Request::CopyParts { span, parts, cursor, until } if parts.spans().iter().all(holds) => {
-                let response = serve::copy(state, (&span, parts.spans()), &cursor, until, bytes);
+                let response = serve::copy(state, &span, parts.spans(), &cursor, until, bytes);
                 self.pins.pin_for(state, &cursor, &response);
                 response
             }

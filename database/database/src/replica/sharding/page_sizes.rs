@@ -83,11 +83,11 @@ impl PageSizes {
         if took > config.call_timeout {
             self.shrink(asked.member, asked.bytes / 2);
         } else if is_full && took <= config.call_timeout / 2 {
-            self.doublings
-                .entry(asked.member)
-                .and_modify(|doublings| *doublings = doublings.saturating_sub(1));
-            self.bytes
-                .insert(asked.member, self.of(asked.member, usize::MAX).max(asked.bytes.saturating_mul(2)));
+            if let Some(doublings) = self.doublings.get_mut(&asked.member) {
+                *doublings = doublings.saturating_sub(1);
+            }
+            let present = self.of(asked.member, usize::MAX);
+            self.bytes.insert(asked.member, present.max(asked.bytes.saturating_mul(2)));
         }
     }
 
@@ -101,7 +101,8 @@ impl PageSizes {
     }
 
     fn shrink(&mut self, member: NodeId, bytes: usize) {
-        self.bytes.entry(member).and_modify(|size| *size = bytes.min(*size)).or_insert(bytes);
+        let size = self.bytes.entry(member).or_insert(bytes);
+        *size = bytes.min(*size);
     }
 }
 
@@ -111,7 +112,9 @@ mod tests {
 
     #[test]
     fn the_size_follows_the_link_to_each_member() {
-        let (config, mut sizes, member) = (ShardingConfig::default(), PageSizes::default(), NodeId(1));
+        let config = ShardingConfig::default();
+        let mut sizes = PageSizes::default();
+        let member = NodeId(1);
         let mut after = |pages: usize, is_full, millis: Option<u64>| {
             let asked = Asked { member, at: Duration::ZERO, bytes: sizes.of(member, config.page_bytes) };
             (0..pages).for_each(|_| match millis {
@@ -130,7 +133,9 @@ mod tests {
 
     #[test]
     fn the_wait_doubles_only_when_the_page_cannot_shrink() {
-        let (mut sizes, config, member) = (PageSizes::default(), ShardingConfig::default(), NodeId(2));
+        let config = ShardingConfig::default();
+        let mut sizes = PageSizes::default();
+        let member = NodeId(2);
         let time_out = |_| {
             sizes.note_timeout(Asked {
                 member,

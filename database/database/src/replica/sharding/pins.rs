@@ -33,12 +33,11 @@ impl Pins {
     /// attempt begins at a later revision.
     pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
         // Only the sweep ends damage in compacted history, so each would wait for the other.
-        let needs_sweep = state.store.is_damaged()
-            && match response {
-                Response::Lacking => true,
-                Response::Compacted(_) => state.store.damage().has_gaps,
-                _ => false,
-            };
+        let needs_sweep = match response {
+            Response::Lacking => state.store.is_damaged(),
+            Response::Compacted(_) => state.store.is_damaged() && state.store.damage().has_gaps,
+            _ => false,
+        };
         if !needs_sweep {
             self.pin(state, cursor.oldest_needed());
         }
@@ -46,7 +45,8 @@ impl Pins {
 
     pub fn tick<K: Kv>(&mut self, state: &mut State<K>) {
         let Pins(pins) = self;
-        if pins.extract_if(.., |_, until| *until < state.now).count() > 0 {
+        let expired = pins.extract_if(.., |_, until| *until < state.now).count();
+        if expired > 0 {
             state.compacting |= state.store.is_sweep_held();
             state.store.hold_sweep("copies", pins.keys().next().copied());
         }

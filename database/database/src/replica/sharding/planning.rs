@@ -10,13 +10,18 @@ use super::calls::Calls;
 use super::sizes::Sizes;
 use crate::node::{Done, Node};
 use crate::replica::base::Base;
+use crate::replica::reports::Reports;
+use crate::replica::state::State;
 use crate::shard_map::planner::{MemberSignals, Planner, Quotas, ShardSignals, Signals, Situation};
-use crate::shard_map::{Assessment, AutoMode, Condition, Obstacles, ShardChange, ShardLoad, Step};
+use crate::shard_map::{Assessment, AutoMode, Condition, Obstacles, Shard, ShardChange, ShardLoad, Step};
 use crate::shard_messages::{Fitness, LoadReport, ShardMessage};
 use crate::{Alarm, AlarmKind};
 
 /// The reports of a member between two reports of its load.
 const REPORTS_BETWEEN: u32 = 2;
+/// A member reports that it is cut off after this multiple of the time of silence. The leader may
+/// notice a loss later than this member.
+const CUT_OFF_SILENCES: u32 = 2;
 
 #[derive(Default)]
 pub(in crate::replica) struct Planning {
@@ -28,7 +33,9 @@ pub(in crate::replica) struct Planning {
     /// `None` unless this member leads.
     pub assessment: Option<Assessment>,
     busy_keys: BusyKeys,
+    /// When the next report of the load is due.
     due: Duration,
+    /// The number of the last one.
     sent: u64,
     /// Since when this member has been out of touch with a shard that the leader reaches.
     cut_off_since: Option<Duration>,
@@ -64,41 +71,47 @@ impl Planning {
         if state.now < self.due {
             return;
         }
+
         self.due = state.now + state.config.sharding.report_every * REPORTS_BETWEEN;
         self.report(base, calls);
+
         let state = &base.state;
-        let (config, signals) = (&state.config.sharding, &signals(base));
-        let (map, mode, intents) = (&state.map, state.auto, &state.intents);
-        let situation = Situation { map, mode, intents, signals, config: &config.planner, flaw: config.flaw };
+        let signals = signals(base);
+        let situation = Situation {
+            map: &state.map,
+            mode: state.auto,
+            intents: &state.intents,
+            signals: &signals,
+            config: &state.config.sharding.planner,
+            flaw: state.config.sharding.flaw,
+        };
         self.planner.observe(state.now, situation);
         if state.leader == Some(state.config.me) {
-            (self.next, self.obstacles) = self.planner.advise(situation);
+            let (next, obstacles) = self.planner.advise(situation);
+            self.next = next;
+            self.obstacles = obstacles;
             self.assessment = Some(self.planner.assess(situation));
-            let due = self.next.iter().filter(|step| step.wait.is_zero());
-            let changes =
-                due.map(|step| ShardChange::Plan(step.plan.clone())).chain(self.planner.countdown());
-            out.done.extend(changes.map(Done::ShardChange));
+
+            if let Some(step) = &self.next
+                && step.wait.is_zero()
+            {
+                out.done(Done::ShardChange(ShardChange::Plan(step.plan.clone())));
+            }
+            if let Some(change) = self.planner.countdown() {
+                out.done(Done::ShardChange(change));
+            }
         }
     }
 
     fn report<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
         let Base { state, reports, impairment, .. } = base;
-        let (me, members) = (state.config.me, Vec::from_iter(state.point.configuration.members()));
+        let me = state.config.me;
+        let members = Vec::from_iter(state.point.configuration.members());
         let loads = members.iter().filter(|id| **id != me).filter_map(|id| reports.load_of(*id));
         let quotas = loads.map(|load| load.quota_bytes).chain([state.config.quota_bytes_max]);
         let cut_bytes_min = Quotas::of(quotas).cut_bytes_min();
         let room_bytes = state.room_bytes();
-        let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
-        // In the mode `repair`, shards are split only if one has to move and fits nowhere.
-        let may_split = state.auto == AutoMode::On
-            || (1..state.usage().bytes / 2 * 3).contains(&state.config.quota_bytes_max)
-            || room_bytes.is_some_and(|room| room < state.usage().bytes / 2 * 3)
-            || !state.intents.leaving.is_empty()
-            || state
-                .map
-                .shards
-                .iter()
-                .any(|shard| shard.target.iter().filter(is_sound).count() < state.map.copies as usize);
+        let may_split = may_split(state, reports, room_bytes);
         let shards = self.sizes.measure(state, cut_bytes_min, may_split);
         // The sample takes a minute, so it begins well before the planner needs it.
         let changes = shards.iter().map(|(_, load)| load.changes).fold(0, u64::saturating_add);
@@ -109,15 +122,14 @@ impl Planning {
             is_damaged: state.store.is_damaged() || impairment.stalled.is_some(),
             busy_cuts: self.busy_keys.cuts(state, is_busy),
         };
-        let of_leader =
-            state.leader.filter(|id| reports.is_in_touch(state, *id)).and_then(|id| reports.load_of(id));
-        let is_cut_off = of_leader.is_some_and(|leader| {
-            state.map.shards.iter().any(|shard| {
-                !shard.replicas.iter().any(|member| reports.is_in_touch(state, *member))
-                    && !shard.replicas.is_disjoint(&leader.in_touch)
-            })
-        });
-        self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(state.now));
+
+        if is_cut_off(state, reports) {
+            self.cut_off_since.get_or_insert(state.now);
+        } else {
+            self.cut_off_since = None;
+        }
+        let cut_off_time = state.config.sharding.silence * CUT_OFF_SILENCES;
+
         self.sent += 1;
         let report = LoadReport {
             number: (state.boot, self.sent),
@@ -126,10 +138,7 @@ impl Planning {
             quota_bytes: state.config.quota_bytes_max,
             lacks_room: state.lacks_room_for_copies(),
             in_touch: members.iter().copied().filter(|member| reports.is_in_touch(state, *member)).collect(),
-            // The leader may notice a loss later than this member.
-            is_cut_off: self
-                .cut_off_since
-                .is_some_and(|since| state.now - since >= state.config.sharding.silence * 2),
+            is_cut_off: self.cut_off_since.is_some_and(|since| state.now - since >= cut_off_time),
             shards,
             fitness,
         };
@@ -140,6 +149,35 @@ impl Planning {
     }
 }
 
+/// Whether the planner may want to split this member's shards. In the mode `repair`, it does that
+/// only if one has to move and fits nowhere.
+fn may_split<K: Kv>(state: &State<K>, reports: &Reports, room_bytes: Option<u64>) -> bool {
+    // A store is nearly full at two thirds of a bound. A quota of 0 is none.
+    let is_nearly_full = || {
+        let ample_bytes = state.usage().bytes / 2 * 3;
+        (1..ample_bytes).contains(&state.config.quota_bytes_max)
+            || room_bytes.is_some_and(|room| room < ample_bytes)
+    };
+    let is_sound = |id: &&NodeId| reports.condition(state, **id) == Condition::Sound;
+    let lacks_copies =
+        |shard: &Shard| shard.target.iter().filter(is_sound).count() < state.map.copies as usize;
+
+    state.auto == AutoMode::On
+        || is_nearly_full()
+        || !state.intents.leaving.is_empty()
+        || state.map.shards.iter().any(lacks_copies)
+}
+
+/// Whether this member is out of touch with all replicas of a shard that the leader reaches.
+fn is_cut_off<K: Kv>(state: &State<K>, reports: &Reports) -> bool {
+    let is_in_touch = |member: &NodeId| reports.is_in_touch(state, *member);
+    let Some(leader) = state.leader.filter(is_in_touch) else { return false };
+    let Some(of_leader) = reports.load_of(leader) else { return false };
+    state.map.shards.iter().any(|shard| {
+        !shard.replicas.iter().any(is_in_touch) && !shard.replicas.is_disjoint(&of_leader.in_touch)
+    })
+}
+
 /// The figures of each shard, from the replicas that have reported since the last plan.
 pub(in crate::replica) fn shard_loads<K: Kv>(
     Base { state, reports, .. }: &Base<K>,
@@ -147,16 +185,22 @@ pub(in crate::replica) fn shard_loads<K: Kv>(
     let mut loads: Vec<Option<ShardLoad>> = vec![None; state.map.shards.len()];
     let sound =
         state.point.configuration.members().filter(|id| reports.condition(state, *id) == Condition::Sound);
-    let current =
-        sound.filter_map(|member| reports.load_of(member)).filter(|it| it.planned == state.map.planned);
-    for (report, (rank, own)) in current.flat_map(|report| report.shards.iter().map(move |it| (report, it))) {
-        // A new replica has seen fewer peaks and fewer changes than an old one.
-        let Some(load) = loads.get_mut(*rank as usize).map(Option::get_or_insert_default) else { continue };
-        load.bytes = load.bytes.max(own.bytes);
-        load.peak_bytes = load.peak_bytes.max(own.peak_bytes);
-        load.changes = load.changes.max(own.changes);
-        load.cut = load.cut.take().or_else(|| own.cut.clone());
-        load.busy_cut = load.busy_cut.take().or_else(|| report.fitness.busy_cuts.get(rank).cloned());
+    let reported = sound.filter_map(|member| reports.load_of(member));
+    for report in reported.filter(|report| report.planned == state.map.planned) {
+        for (rank, own) in &report.shards {
+            let Some(load) = loads.get_mut(*rank as usize) else { continue };
+            let load = load.get_or_insert_default();
+            // A new replica has seen fewer peaks and fewer changes than an old one.
+            load.bytes = load.bytes.max(own.bytes);
+            load.peak_bytes = load.peak_bytes.max(own.peak_bytes);
+            load.changes = load.changes.max(own.changes);
+            if load.cut.is_none() {
+                load.cut = own.cut.clone();
+            }
+            if load.busy_cut.is_none() {
+                load.busy_cut = report.fitness.busy_cuts.get(rank).cloned();
+            }
+        }
     }
     loads
 }
@@ -171,6 +215,7 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
         Condition::Absent if of_leader.is_some_and(|load| load.in_touch.contains(&id)) => Condition::Sound,
         condition => condition,
     };
+
     let members = state.point.configuration.members().filter(|id| !state.cluster.is_former(*id)).map(|id| {
         let load = reports.load_of(id);
         let has_alarm = state.cluster.own.alarms.contains(&Alarm { member: id, kind: AlarmKind::NoSpace });
@@ -186,6 +231,7 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
         };
         (id, signals)
     });
+
     let shards = state.map.iter().zip(shard_loads(base)).map(|((span, shard), load)| {
         let is_sound = |member: &NodeId| reports.condition_for(state, *member, &span) == Condition::Sound;
         ShardSignals { has_sound_replica: shard.replicas.iter().any(is_sound), load }
@@ -197,5 +243,6 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
 /// that the planner learns about the disk of an earlier program.
 fn room_bytes(load: &LoadReport, has_alarm: bool) -> Option<u64> {
     let held = load.shards.iter().map(|(_, shard)| shard.bytes).fold(0, u64::saturating_add);
-    load.fitness.room_bytes.into_iter().chain(has_alarm.then_some(held)).min()
+    let reported = load.fitness.room_bytes;
+    if has_alarm { Some(reported.map_or(held, |room| room.min(held))) } else { reported }
 }

@@ -16,8 +16,8 @@ use synod_storage::mvcc::{
 };
 
 use super::calls::{Calls, Owner};
-use super::scan::Scan;
-use crate::auth::{AuthState, Caller};
+use super::scan::{PartRequest, Scan};
+use crate::auth::{Access, AuthState, Caller};
 use crate::decided::{Decided, leases_of};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::replica::base::Base;
@@ -31,6 +31,7 @@ const READS_MAX: usize = 50_000;
 
 #[derive(Default)]
 pub(in crate::replica) struct Reads {
+    /// The number of the newest open read.
     last: u64,
     open: BTreeMap<u64, Read>,
     /// The open decisions, by the sequence numbers of their proposals.
@@ -44,7 +45,9 @@ struct Read {
     id: RequestId,
     purpose: Purpose,
     is_serializable: bool,
+    /// The entry that the replicas have to apply first. It is set when the read begins.
     index: Index,
+    /// The revision after that entry.
     revision: Revision,
     scans: Vec<Scan>,
     /// A replica has compacted up to here. The read begins again once this member has got there.
@@ -57,7 +60,7 @@ enum Purpose {
     /// The first keys of a span, as the request wants them.
     Page(Span, RangeRequest),
     /// With a caller, see [`Job::DoubtfulLeaseKeys`](crate::node::Job::DoubtfulLeaseKeys).
-    LeaseKeys(LeaseId, Option<(Caller, bool)>),
+    LeaseKeys(LeaseId, Option<Need>),
     /// A transaction that only reads: first its conditions, then the ranges on its path.
     Txn(Operation, Option<Decision>),
     Decision {
@@ -65,6 +68,20 @@ enum Purpose {
         operation: Operation,
         checks_leases: bool,
     },
+}
+
+/// The access to the keys of a lease that a caller needs.
+struct Need {
+    caller: Caller,
+    access: Access,
+}
+
+/// The result of a scan.
+struct Found {
+    /// The lease whose keys were read; `None` for a range of the request.
+    lease: Option<LeaseId>,
+    range: KeyRange,
+    keys: RangeResponse,
 }
 
 impl Reads {
@@ -112,12 +129,14 @@ impl Reads {
         state: &State<K>,
         id: RequestId,
         lease: LeaseId,
-        need: (Caller, bool),
+        caller: Caller,
+        writes: bool,
         out: &mut Output<Node>,
     ) {
         if self.open.len() >= READS_MAX {
             return out.reply(id, Reply::Refused(Refusal::Overloaded));
         }
+        let need = Need { caller, access: if writes { Access::Write } else { Access::Read } };
         self.add(state, id, Purpose::LeaseKeys(lease, Some(need)), Consistency::Linearizable);
     }
 
@@ -129,7 +148,9 @@ impl Reads {
         caller: Caller,
         operation: Operation,
     ) {
-        if !self.decisions.contains_key(&sequence) && !self.waiting.iter().any(|read| read.id.0 == sequence) {
+        let is_under_way =
+            self.decisions.contains_key(&sequence) || self.waiting.iter().any(|read| read.id.0 == sequence);
+        if !is_under_way {
             let purpose = Purpose::Decision { caller, operation, checks_leases: false };
             self.add(state, RequestId(sequence), purpose, Consistency::Linearizable);
         }
@@ -144,17 +165,24 @@ impl Reads {
     }
 
     fn add<K: Kv>(&mut self, state: &State<K>, id: RequestId, purpose: Purpose, consistency: Consistency) {
-        let (index, revision, deadline) = (Index(0), 0, state.patience_ends());
-        let is_serializable = consistency == Consistency::Serializable;
-        let read =
-            Read { id, purpose, is_serializable, index, revision, scans: Vec::new(), outrun: None, deadline };
-        self.waiting.push(read);
+        self.waiting.push(Read {
+            id,
+            purpose,
+            is_serializable: consistency == Consistency::Serializable,
+            index: Index(0),
+            revision: 0,
+            scans: Vec::new(),
+            outrun: None,
+            deadline: state.patience_ends(),
+        });
     }
 
     /// Begins the waiting reads at the last applied entry.
     pub(super) fn begin<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         for mut read in std::mem::take(&mut self.waiting) {
-            (read.index, read.revision) = read_point(base, read.is_serializable);
+            let point = read_point(base, read.is_serializable);
+            read.index = point.index;
+            read.revision = point.revision;
             read.outrun = None;
             let (ranges, leases) = match &mut read.purpose {
                 Purpose::Range(request) | Purpose::Page(_, request) => (vec![request.clone()], Vec::new()),
@@ -165,10 +193,9 @@ impl Reads {
                 }
                 Purpose::Decision { caller, operation, checks_leases } => {
                     *checks_leases = base.state.needs_lease_check(caller, operation);
-                    (
-                        operation.conditions(),
-                        leases_of(operation).into_iter().filter(|_| *checks_leases).collect(),
-                    )
+                    let leases =
+                        if *checks_leases { Vec::from_iter(leases_of(operation)) } else { Vec::new() };
+                    (operation.conditions(), leases)
                 }
             };
             self.scan(base, calls, read, ranges, leases, out);
@@ -184,7 +211,8 @@ impl Reads {
         leases: Vec<LeaseId>,
         out: &mut Output<Node>,
     ) {
-        let (current, compacted) = (read.revision, base.state.store.compacted());
+        let current = read.revision;
+        let compacted = base.state.store.compacted();
         for requested in ranges.iter().map(|request| request.revision).filter(|revision| *revision > 0) {
             if requested > current {
                 return reply(&read, Err(StoreError::FutureRevision { requested, current }), out);
@@ -192,9 +220,10 @@ impl Reads {
                 return reply(&read, Err(StoreError::Compacted { requested, compacted }), out);
             }
         }
+
         let need = match &read.purpose {
-            Purpose::Decision { caller, .. } => Some((caller, true)),
-            Purpose::LeaseKeys(_, Some((caller, writes))) => Some((caller, *writes)),
+            Purpose::Decision { caller, .. } => Some((caller, Access::Write)),
+            Purpose::LeaseKeys(_, Some(Need { caller, access })) => Some((caller, *access)),
             _ => None,
         };
         let of_leases: Vec<Scan> =
@@ -206,6 +235,7 @@ impl Reads {
         };
         read.scans = ranges.into_iter().map(scan).collect();
         read.scans.extend(of_leases);
+
         self.last += 1;
         let number = self.last;
         if matches!(read.purpose, Purpose::Decision { .. }) {
@@ -223,18 +253,19 @@ impl Reads {
     /// Requests the next pages of a read, or concludes it.
     fn advance<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, number: u64, out: &mut Output<Node>) {
         let Some(read) = self.open.get_mut(&number) else { return };
-        let (index, mut requests) = (read.index, Vec::new());
+        let index = read.index;
+        let mut requests = Vec::new();
         let can_narrow = |rank| base.reports.are_sources_current(&base.state, rank);
         for (scan, progress) in read.scans.iter_mut().enumerate() {
             let due = progress.requests(read.revision, &base.state.map, can_narrow);
-            requests.extend(due.into_iter().map(|it| (scan, it)));
+            requests.extend(due.into_iter().map(|request| (scan, request)));
         }
         if read.scans.iter().all(Scan::is_done)
             && let Some(read) = self.close(number)
         {
             self.conclude(base, calls, read, out);
         }
-        for (scan, (part, rank, request)) in requests {
+        for (scan, PartRequest { part, rank, request }) in requests {
             calls.call_replicas(base, Owner::Read { read: number, scan, part }, rank, index, request);
         }
     }
@@ -250,33 +281,37 @@ impl Reads {
         base: &mut Base<K>,
         calls: &mut Calls,
         number: u64,
-        at: (usize, usize),
+        scan: usize,
+        part: usize,
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
         let deadline = base.state.patience_ends();
         let Some(read) = self.open.get_mut(&number) else { return };
-        let scan = &mut read.scans[at.0];
+        let scan = &mut read.scans[scan];
         match response {
             Some(Response::Page(page)) => {
-                scan.take(at.1, Some(page));
+                scan.take(part, Some(page));
                 read.deadline = deadline;
                 self.advance(base, calls, number, out);
             }
             Some(Response::Narrowed { page, last }) => {
-                scan.take_narrowed(at.1, page, last);
+                scan.take_narrowed(part, page, last);
                 read.deadline = deadline;
                 self.advance(base, calls, number, out);
             }
             Some(Response::Compacted(compacted)) if scan.request.revision > 0 => {
                 let error = StoreError::Compacted { requested: scan.request.revision, compacted };
-                self.close(number).inspect(|read| reply(read, Err(error), out));
+                if let Some(read) = self.close(number) {
+                    reply(&read, Err(error), out);
+                }
             }
             Some(Response::Compacted(compacted)) => read.outrun = Some(compacted),
-            _ => scan.take(at.1, None),
+            _ => scan.take(part, None),
         }
     }
 
+    /// Answers a read whose scans are done, or begins its next scans.
     fn conclude<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -284,36 +319,35 @@ impl Reads {
         mut read: Read,
         out: &mut Output<Node>,
     ) {
-        let scans = std::mem::take(&mut read.scans).into_iter();
-        let mut found: Vec<_> =
-            scans.map(|scan| (scan.lease, scan.request.range.clone(), scan.into_result())).collect();
-        for (lease, _, keys) in found.iter().filter(|(_, range, _)| range.span() == KeyRange::all().span()) {
-            lease.iter().for_each(|id| {
-                base.state.lease_spans.learn(*id, read.index, keys.kvs.iter().map(|kv| &kv.key))
-            });
+        let mut found: Vec<Found> = std::mem::take(&mut read.scans).into_iter().map(Found::of).collect();
+        // A scan of all shards shows where the keys of a lease are.
+        for Found { lease, range, keys } in &found {
+            if let Some(lease) = lease
+                && range.span() == KeyRange::all().span()
+            {
+                base.state.lease_spans.learn(*lease, read.index, keys.kvs.iter().map(|kv| &kv.key));
+            }
         }
-        let decide = |operation: &Operation| {
-            let of = |range: &KeyRange| found.iter().find(|it| it.0.is_none() && it.1 == *range);
-            Decision::of(operation, |range| of(range).map_or(&[], |it| &it.2.kvs))
-        };
+
         let answer = match &mut read.purpose {
             Purpose::Range(request) => {
-                let RangeResponse { kvs, count, .. } = found.swap_remove(0).2;
+                let RangeResponse { kvs, count, .. } = found.swap_remove(0).keys;
                 Ok(Answer::Range(request.answer_from(kvs, count)))
             }
-            Purpose::Page(..) => Ok(Answer::Range(found.swap_remove(0).2)),
+            Purpose::Page(..) => Ok(Answer::Range(found.swap_remove(0).keys)),
             Purpose::LeaseKeys(..) => {
-                Ok(Answer::LeaseKeys(found.into_iter().flat_map(|it| it.2.kvs).map(|kv| kv.key).collect()))
+                let kvs = found.into_iter().flat_map(|scan| scan.keys.kvs);
+                Ok(Answer::LeaseKeys(kvs.map(|kv| kv.key).collect()))
             }
             Purpose::Txn(operation, Some(decision)) => {
-                let results = vec![found.into_iter().map(|it| it.2).collect()];
+                let results = vec![found.into_iter().map(|scan| scan.keys).collect()];
                 match operation.outcome(read.revision, &decision.path, results) {
                     Outcome::Txn(response) => Ok(Answer::Txn(response)),
                     outcome => unreachable!("expected the outcome of a transaction, found {outcome:?}"),
                 }
             }
             Purpose::Txn(operation, open) => {
-                let path = &open.insert(decide(operation)).path;
+                let path = &open.insert(decide(operation, &found)).path;
                 let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
                 match operation.steps(Some(path)).into_iter().map(range).collect() {
                     Some(ranges) => return self.scan(base, calls, read, ranges, Vec::new(), out),
@@ -321,29 +355,21 @@ impl Reads {
                 }
             }
             Purpose::Decision { caller, operation, checks_leases } => {
-                let mut decided = Decided {
-                    read_at: read.index,
-                    keys: found.iter().filter(|it| it.0.is_none()).map(|it| it.1.clone()).collect(),
-                    leases: found
-                        .iter()
-                        .flat_map(|it| &it.2.kvs)
-                        .map(|kv| kv.lease)
-                        .filter(|id| *id != 0)
-                        .collect(),
-                    may_use_leases: None,
-                    is_outdated: false,
-                    decision: decide(operation),
-                    operation: operation.clone(),
-                };
+                let mut decided = decided_from(operation, read.index, &found);
                 if *checks_leases {
-                    let attached = found.iter().filter(|it| it.0.is_some()).flat_map(|it| &it.2.kvs);
+                    let of_leases = found.iter().filter(|scan| scan.lease.is_some());
+                    let attached = of_leases.flat_map(|scan| &scan.keys.kvs);
                     let forbidden = first_forbidden(&base.state.auth, caller, attached);
                     decided.may_use_leases = Some(forbidden.is_none());
                     decided.keys.extend(forbidden);
                 }
-                let (sequence, caller) = (read.id.0, caller.clone());
                 base.state.tally.decisions += 1;
-                return out.done(Done::Decided { sequence, caller, decided: Box::new(decided) });
+                out.done(Done::Decided {
+                    sequence: read.id.0,
+                    caller: caller.clone(),
+                    decided: Box::new(decided),
+                });
+                return;
             }
         };
         reply(&read, answer, out);
@@ -353,17 +379,13 @@ impl Reads {
         for number in self.open.keys().copied().collect::<Vec<_>>() {
             let Some(read) = self.open.get_mut(&number) else { continue };
             let map = &base.state.map;
-            let replicas = read
-                .scans
-                .iter()
-                .flat_map(|scan| scan.open_ranks(map))
-                .flat_map(|it| &map.shards[it].replicas);
+            let open_ranks = read.scans.iter().flat_map(|scan| scan.open_ranks(map));
+            let replicas = open_ranks.flat_map(|rank| &map.shards[rank].replicas);
             let is_late = base.reports.is_overdue(&base.state, read.deadline, replicas);
             let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= base.state.store.revision());
             let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
             let lacks_leader = read.is_serializable && base.state.leader.is_none();
-            let index = read.index;
-            let is_too_new = lacks_leader && read_point(base, true).0 < index;
+            let is_too_new = lacks_leader && read_point(base, true).index < read.index;
             if !is_late && !has_caught_up && fits_map && !is_too_new {
                 self.advance(base, calls, number, out);
             } else if let Some(read) = self.close(number) {
@@ -373,25 +395,60 @@ impl Reads {
     }
 }
 
-/// The entry and the revision at which a read is done. Without a leader, a replica may never
-/// learn that this member's last entries are committed. Then a serializable read takes a point
-/// that some replica of each shard has reached.
-fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> (Index, Revision) {
-    let own = (base.state.point.index, base.state.store.revision());
+impl Found {
+    fn of(scan: Scan) -> Found {
+        Found { lease: scan.lease, range: scan.request.range.clone(), keys: scan.into_result() }
+    }
+}
+
+/// The path that an operation takes, with the keys that were `found` for its conditions.
+fn decide(operation: &Operation, found: &[Found]) -> Decision {
+    let scan_of = |range: &KeyRange| found.iter().find(|scan| scan.lease.is_none() && scan.range == *range);
+    Decision::of(operation, |range| scan_of(range).map_or(&[], |scan| &scan.keys.kvs))
+}
+
+/// An operation with its decision, and with the keys and leases on which that rests.
+fn decided_from(operation: &Operation, read_at: Index, found: &[Found]) -> Decided {
+    let conditions = found.iter().filter(|scan| scan.lease.is_none());
+    let kvs = found.iter().flat_map(|scan| &scan.keys.kvs);
+    Decided {
+        read_at,
+        keys: conditions.map(|scan| scan.range.clone()).collect(),
+        leases: kvs.map(|kv| kv.lease).filter(|lease| *lease != 0).collect(),
+        may_use_leases: None,
+        is_outdated: false,
+        decision: decide(operation, found),
+        operation: operation.clone(),
+    }
+}
+
+/// An entry, and the revision after it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ReadPoint {
+    index: Index,
+    revision: Revision,
+}
+
+/// The point at which a read is done. Without a leader, a replica may never learn that this
+/// member's last entries are committed. Then a serializable read takes a point that some replica of
+/// each shard has reached.
+fn read_point<K: Kv>(base: &Base<K>, is_serializable: bool) -> ReadPoint {
+    let own = ReadPoint { index: base.state.point.index, revision: base.state.store.revision() };
     if !is_serializable || base.state.leader.is_some() {
         return own;
     }
+
     let furthest = |rank| {
         let reports =
             base.reports.sources(&base.state, rank).into_iter().filter_map(|member| base.reports.of(member));
-        reports.map(|report| (report.applied, report.revision)).max()
+        reports.map(|report| ReadPoint { index: report.applied, revision: report.revision }).max()
     };
     (0..base.state.map.shards.len()).filter_map(furthest).fold(own, Ord::min)
 }
 
-/// The scans for the keys of a lease. Those for a caller leave out the keys that it may write, or
-/// with `false` those that it may read.
-fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, need: Option<(&Caller, bool)>) -> Vec<Scan> {
+/// The scans for the keys of a lease. Those for a caller leave out the ranges in which it has the
+/// access that it needs.
+fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, need: Option<(&Caller, Access)>) -> Vec<Scan> {
     if !expect_engine(state.store.has_lease(lease)) {
         return Vec::new();
     }
@@ -399,11 +456,12 @@ fn lease_scans<K: Kv>(state: &mut State<K>, lease: LeaseId, need: Option<(&Calle
     let Some(keys) = state.lease_spans.spans(lease, state.point.index) else {
         return vec![scan(KeyRange::all())];
     };
+
     let is_permitted = |range: &KeyRange| {
-        need.is_some_and(|(caller, writes)| {
-            let rights = state.auth.rights(caller);
-            rights.and_then(|it| if writes { it.write(range) } else { it.read(range) }).is_ok()
-        })
+        let Some((caller, access)) = need else { return false };
+        let Ok(rights) = state.auth.rights(caller) else { return false };
+        let permission = if access == Access::Write { rights.write(range) } else { rights.read(range) };
+        permission.is_ok()
     };
     keys.spans().iter().cloned().map(KeyRange::from).filter(|range| !is_permitted(range)).map(scan).collect()
 }

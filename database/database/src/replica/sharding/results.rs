@@ -28,10 +28,24 @@ const KEPT_BYTES: usize = 128;
 
 #[derive(Default)]
 pub(super) struct Results {
-    /// Encoded results by entry and start of the shard, each with the time when it is dropped.
-    kept: BTreeMap<(Index, Bytes), (Bytes, Duration)>,
+    /// The results by entry and start of the shard.
+    kept: BTreeMap<(Index, Bytes), Kept>,
+    /// The sum of their [`Kept::memory_bytes`].
     kept_bytes: usize,
     awaited: BTreeMap<Index, Awaited>,
+}
+
+/// The result of one part of another member's change.
+struct Kept {
+    encoded: Bytes,
+    /// When it is dropped.
+    until: Duration,
+}
+
+impl Kept {
+    fn memory_bytes(&self) -> usize {
+        self.encoded.len() + KEPT_BYTES
+    }
 }
 
 /// A change of this node's that was applied, and lacks results.
@@ -128,16 +142,17 @@ impl Results {
         let config = &state.config.sharding;
         self.drop_while(|results, _| results.kept_bytes > config.results_bytes_max);
         let until = state.now + config.patience * KEPT_PATIENCES;
-        for (span, bytes) in spans.into_iter().zip(encoded) {
-            self.kept_bytes += bytes.len() + KEPT_BYTES;
-            if let Some((replaced, _)) = self.kept.insert((entry, span.start), (bytes, until)) {
-                self.kept_bytes -= replaced.len() + KEPT_BYTES;
+        for (span, encoded) in spans.into_iter().zip(encoded) {
+            let kept = Kept { encoded, until };
+            self.kept_bytes += kept.memory_bytes();
+            if let Some(replaced) = self.kept.insert((entry, span.start), kept) {
+                self.kept_bytes -= replaced.memory_bytes();
             }
         }
     }
 
     pub fn serve(&self, entry: Index, start: Bytes, offset: u64, bytes_max: usize) -> Response {
-        let Some((kept, _)) = self.kept.get(&(entry, start)) else {
+        let Some(Kept { encoded: kept, .. }) = self.kept.get(&(entry, start)) else {
             return Response::Lacking;
         };
         let from = usize::try_from(offset).unwrap_or(usize::MAX).min(kept.len());
@@ -157,7 +172,8 @@ impl Results {
         lacked: &[usize],
         batch: &mut Batch,
     ) {
-        let (id, revision) = (RequestId(sequence), base.state.store.revision());
+        let id = RequestId(sequence);
+        let revision = base.state.store.revision();
         let known = match known {
             Ok(known) => known.into_iter().map(|(span, part)| (span.start, part)).collect(),
             Err(error) => return batch.replies.push((id, Reply::Applied { revision, outcome: Err(error) })),
@@ -165,6 +181,7 @@ impl Results {
         if lacked.is_empty() {
             return batch.replies.push((id, reply(operation, revision, known)));
         }
+
         base.state.tally.passed_on += 1;
         let lack = |rank: &usize| {
             let shard = &base.state.map.shards[*rank];
@@ -174,11 +191,14 @@ impl Results {
             members.extend(absent);
             Lacked { start: shard.start.clone(), members, received: Vec::new(), has_failed: false }
         };
-        let (lacked, deadline) = (lacked.iter().map(lack).collect::<Vec<_>>(), base.state.patience_ends());
+        let lacked: Vec<Lacked> = lacked.iter().map(lack).collect();
+        let deadline = base.state.patience_ends();
         let parts = lacked.len();
         let awaited = Awaited { id, revision, operation: operation.clone(), known, lacked, deadline };
         self.awaited.insert(entry, awaited);
-        (0..parts).for_each(|part| self.fetch(base, calls, entry, part));
+        for part in 0..parts {
+            self.fetch(base, calls, entry, part);
+        }
     }
 
     fn fetch<K: Kv>(&self, base: &Base<K>, calls: &mut Calls, entry: Index, part: usize) {
@@ -194,19 +214,24 @@ impl Results {
         &mut self,
         base: &Base<K>,
         calls: &mut Calls,
-        (entry, part): (Index, usize),
+        entry: Index,
+        part: usize,
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
         let deadline = base.state.patience_ends();
         let Some(awaited) = self.awaited.get_mut(&entry) else { return };
         let lacked = &mut awaited.lacked[part];
-        let Some(Response::Result { bytes, is_last }) = response else { return lacked.has_failed = true };
+        let Some(Response::Result { bytes, is_last }) = response else {
+            lacked.has_failed = true;
+            return;
+        };
         lacked.received.extend_from_slice(&bytes);
         awaited.deadline = deadline;
         if !is_last {
             return self.fetch(base, calls, entry, part);
         }
+
         let received = Bytes::from(std::mem::take(&mut lacked.received));
         let answer = match PartResult::from_bytes(received).and_then(PartResult::into_result) {
             Some(Ok(part)) => {
@@ -226,6 +251,7 @@ impl Results {
     pub fn tick<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let now = base.state.now;
         self.drop_while(|_, until| until < now);
+
         let is_overdue = |_: &Index, awaited: &mut Awaited| {
             let lacked = awaited.lacked.iter().filter(|lacked| !awaited.known.contains_key(&lacked.start));
             base.reports.is_overdue(&base.state, awaited.deadline, lacked.flat_map(|lacked| &lacked.members))
@@ -233,21 +259,27 @@ impl Results {
         for (_, awaited) in self.awaited.extract_if(.., is_overdue) {
             out.reply(awaited.id, UNKNOWN_OUTCOME);
         }
+
         let mut failed = Vec::new();
         for (entry, awaited) in &mut self.awaited {
-            let parts = awaited.lacked.iter_mut().enumerate();
-            failed.extend(
-                parts.filter_map(|(part, it)| std::mem::take(&mut it.has_failed).then_some((*entry, part))),
-            );
+            for (part, lacked) in awaited.lacked.iter_mut().enumerate() {
+                if lacked.has_failed {
+                    lacked.has_failed = false;
+                    failed.push((*entry, part));
+                }
+            }
         }
-        failed.into_iter().for_each(|(entry, part)| self.fetch(base, calls, entry, part));
+        for (entry, part) in failed {
+            self.fetch(base, calls, entry, part);
+        }
     }
 
+    /// Drops the oldest result for as long as it `is_due`, given the time until which it is kept.
     fn drop_while(&mut self, is_due: impl Fn(&Results, Duration) -> bool) {
-        while self.kept.first_key_value().is_some_and(|(_, (_, until))| is_due(self, *until))
-            && let Some((_, (bytes, _))) = self.kept.pop_first()
+        while self.kept.first_key_value().is_some_and(|(_, oldest)| is_due(self, oldest.until))
+            && let Some((_, oldest)) = self.kept.pop_first()
         {
-            self.kept_bytes -= bytes.len() + KEPT_BYTES;
+            self.kept_bytes -= oldest.memory_bytes();
         }
         let bytes = self.kept_bytes;
         assert!(

@@ -30,8 +30,18 @@ pub(super) struct Scan {
 struct ScanPart {
     /// The keys that are still to be read.
     span: Span,
+    /// Whether its keys are in the scan's count, or need no count.
     is_counted: bool,
     state: PartState,
+}
+
+/// The request for the next page of a part.
+pub(super) struct PartRequest {
+    /// The place of the part in its scan.
+    pub part: usize,
+    /// The rank of the shard whose replicas are asked.
+    pub rank: usize,
+    pub request: Request,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +60,9 @@ impl Scan {
     /// Reads the first keys of a span until it has `bytes`, and counts nothing.
     pub fn page(span: &Span, request: RangeRequest, bytes: usize, map: &ShardMap) -> Scan {
         let mut scan = Scan { bytes_left: Some(bytes), ..Scan::of(span, request, None, map) };
-        scan.parts.iter_mut().for_each(|part| part.is_counted = true);
+        for part in &mut scan.parts {
+            part.is_counted = true;
+        }
         scan
     }
 
@@ -81,10 +93,12 @@ impl Scan {
         if self.request.count_only {
             return Some(0);
         }
-        let limit = u64::try_from(self.request.limit)
-            .ok()
-            .filter(|limit| *limit > 0 && self.request.stops_at_limit());
-        limit.map(|limit| (limit + 1).saturating_sub(self.kvs.len() as u64))
+        if self.request.limit <= 0 || !self.request.stops_at_limit() {
+            return None;
+        }
+        // One further key shows whether there are more.
+        let wanted = self.request.limit.unsigned_abs() + 1;
+        Some(wanted.saturating_sub(self.kvs.len() as u64))
     }
 
     /// The ranks of the shards that it still waits for.
@@ -92,32 +106,29 @@ impl Scan {
         self.parts.iter().filter(|part| part.state != PartState::Done).map(|part| map.rank(&part.span.start))
     }
 
-    /// The requests to send now, each with its part and the rank of its shard. `can_narrow` says
-    /// whether the replicas of a shard know [`Request::Narrowed`].
+    /// The requests to send now. `can_narrow` says whether the replicas of a shard know
+    /// [`Request::Narrowed`].
     pub fn requests(
         &mut self,
         revision: Revision,
         map: &ShardMap,
         can_narrow: impl Fn(usize) -> bool,
-    ) -> Vec<(usize, usize, Request)> {
-        let (needed, revision) =
-            (self.needed(), if self.request.revision > 0 { self.request.revision } else { revision });
+    ) -> Vec<PartRequest> {
+        let revision = if self.request.revision > 0 { self.request.revision } else { revision };
+        let needed = self.needed();
         let narrows = needed.is_none() && !self.request.stops_at_limit();
         let is_in_order = self.bytes_left.is_some() || needed.is_some_and(|needed| needed > 0);
-        let mut room = if is_in_order { usize::from(!self.is_full()) } else { PAGES_AT_ONCE_MAX };
+        let room = if is_in_order { usize::from(!self.is_full()) } else { PAGES_AT_ONCE_MAX };
+
         let mut requests = Vec::new();
-        for (number, part) in
-            self.parts.iter_mut().enumerate().filter(|(_, part)| part.state != PartState::Done)
-        {
-            if room == 0 {
-                break;
-            }
-            room -= 1;
+        let open = self.parts.iter_mut().enumerate().filter(|(_, part)| part.state != PartState::Done);
+        for (number, part) in open.take(room) {
             if part.state != PartState::Ready {
                 continue;
             }
             part.state = PartState::Asked;
-            let (span, rank) = (part.span.clone(), map.rank(&part.span.start));
+            let span = part.span.clone();
+            let rank = map.rank(&span.start);
             let request = match self.lease {
                 Some(lease) => Request::LeaseKeys { lease, span },
                 None if narrows && can_narrow(rank) => Request::Narrowed {
@@ -133,7 +144,7 @@ impl Scan {
                     counts: !part.is_counted,
                 }),
             };
-            requests.push((number, rank, request));
+            requests.push(PartRequest { part: number, rank, request });
         }
         requests
     }
@@ -163,8 +174,13 @@ impl Scan {
             "expected a page for a part that was asked for, found {:?}",
             part.state
         );
-        let Some(mut page) = page else { return part.state = PartState::Failed };
-        if !std::mem::replace(&mut part.is_counted, true) {
+        let Some(mut page) = page else {
+            part.state = PartState::Failed;
+            return;
+        };
+
+        if !part.is_counted {
+            part.is_counted = true;
             self.count = self.count.saturating_add(page.count);
         }
         if let Some(left) = &mut self.bytes_left {
@@ -174,23 +190,31 @@ impl Scan {
         if self.request.limit > 0 && !self.request.stops_at_limit() {
             self.kvs = self.request.for_part().answer_from(std::mem::take(&mut self.kvs), 0).kvs;
         }
-        let last = last.filter(|_| self.needed() != Some(0));
+
+        let needs_more = self.needed() != Some(0);
         let part = &mut self.parts[number];
-        part.state = if last.is_some() { PartState::Ready } else { PartState::Done };
-        match last {
-            Some(last) if is_backward => part.span.end = Some(last),
-            Some(last) => part.span.start = successor(&last),
-            None => {}
+        if needs_more && let Some(last) = last {
+            part.state = PartState::Ready;
+            if is_backward {
+                part.span.end = Some(last);
+            } else {
+                part.span.start = successor(&last);
+            }
+        } else {
+            part.state = PartState::Done;
         }
     }
 
     /// Makes failed parts ready again. Returns `false` if one of them lies in several shards by
     /// now, so that the scan has to begin anew.
     pub fn retry(&mut self, map: &ShardMap) -> bool {
-        self.parts.iter_mut().filter(|part| part.state == PartState::Failed).all(|part| {
+        for part in self.parts.iter_mut().filter(|part| part.state == PartState::Failed) {
             part.state = PartState::Ready;
-            map.ranks(&part.span).len() <= 1
-        })
+            if map.ranks(&part.span).len() > 1 {
+                return false;
+            }
+        }
+        true
     }
 
     /// The keys that were read, as the result of a step.

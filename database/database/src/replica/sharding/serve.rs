@@ -30,24 +30,34 @@ pub(super) fn narrowed<K: Kv>(
     counts: bool,
     bytes_max: usize,
 ) -> Response {
-    let (part, mut found) = (request.for_part(), RangeResponse::default());
-    let (span, revision, keys_only) = (request.range.span(), request.revision, part.keys_only);
-    let mut asked = PageRequest { span, revision, limit: u64::MAX, keys_only, backward: false, counts };
+    let part = request.for_part();
+    let mut asked = PageRequest {
+        span: request.range.span(),
+        revision: request.revision,
+        limit: u64::MAX,
+        keys_only: part.keys_only,
+        backward: false,
+        counts,
+    };
+    let mut found = RangeResponse::default();
     let mut room = state.config.sharding.page_bytes.saturating_mul(NARROWED_PAGES_MAX);
     loop {
         let page = match read_page(state, asked.clone(), bytes_max) {
             Ok(page) => page,
             Err(error) => return refusal(error),
         };
-        let last = page.kvs.last().filter(|_| page.more).map(|kv| kv.key.clone());
+        let last = if page.more { page.kvs.last().map(|kv| kv.key.clone()) } else { None };
         room = room.saturating_sub(page.kvs.iter().map(bytes_of).sum());
-        let count = if std::mem::take(&mut asked.counts) { page.count } else { found.count };
+
+        // The first page has the count of the whole range.
+        let count = if asked.counts { page.count } else { found.count };
+        asked.counts = false;
         found.kvs.extend(page.kvs);
         found = part.answer_from(found.kvs, count);
+
+        let reads_on = room > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2;
         match last {
-            Some(last) if room > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2 => {
-                asked.span.start = successor(&last)
-            }
+            Some(last) if reads_on => asked.span.start = successor(&last),
             last => return Response::Narrowed { page: found, last },
         }
     }
@@ -76,7 +86,8 @@ pub(super) fn events<K: Kv>(state: &mut State<K>, request: &EventsRequest, page_
 /// The receiver keeps the position, so any replica can give the next page.
 pub(super) fn copy<K: Kv>(
     state: &State<K>,
-    (span, parts): (&Span, &[Span]),
+    span: &Span,
+    parts: &[Span],
     cursor: &CopyCursor,
     until: Revision,
     bytes_max: usize,
@@ -104,12 +115,15 @@ fn read_page<K: Kv>(
     if limit == 0 || request.range.is_single() {
         return view.range(&RangeRequest { count_only: limit == 0, ..request });
     }
+
     if backward {
-        (request.limit, request.sort_order) = (limit.min(BACKWARD_KEYS_MAX) as i64, SortOrder::Descend);
+        request.limit = limit.min(BACKWARD_KEYS_MAX) as i64;
+        request.sort_order = SortOrder::Descend;
         let mut page = view.range(&request)?;
         page.more |= cut(&mut page.kvs, bytes_max);
         return Ok(page);
     }
+
     request.limit = i64::try_from(limit).unwrap_or(0);
     let page = view.range_page(&request, &RangeCursor::default(), bytes_max)?;
     let is_whole = page.next.is_none() && (page.kvs.len() as u64) < limit;
@@ -125,5 +139,7 @@ fn cut(kvs: &mut Vec<KeyValue>, bytes_max: usize) -> bool {
         bytes >= bytes_max
     };
     let kept = kvs.iter().position(is_full).map_or(kvs.len(), |last| last + 1);
-    kvs.drain(kept..).len() > 0
+    let has_more = kept < kvs.len();
+    kvs.truncate(kept);
+    has_more
 }

@@ -18,6 +18,9 @@ use crate::shard_map::{ShardLoad, placement};
 const STEP_ENTRIES: usize = 1_000;
 /// A new rate of changes counts as one in so many.
 const RATE_SAMPLES: u64 = 8;
+/// A rate is the number of changes in so many seconds, so that a low one is not rounded away.
+const RATE_SECONDS: u64 = 1_000;
+const RATE_MILLIS: u64 = RATE_SECONDS * 1_000;
 
 #[derive(Default)]
 pub(in crate::replica) struct Sizes {
@@ -35,12 +38,33 @@ struct Measured {
     span: Span,
     /// `None` until it is counted.
     bytes: Option<u64>,
-    /// The peaks in this period and in the one before.
-    peaks: [u64; 2],
-    /// The changes in 1,000 seconds; `None` while it is not held.
+    /// The most bytes in this period.
+    peak: u64,
+    /// The most bytes in the period before.
+    former_peak: u64,
+    /// The changes in [`RATE_SECONDS`]; `None` while it is not held.
     rate: Option<u64>,
-    /// Its bytes at the last census, and the cut that was found there.
-    cut: (u64, Option<Bytes>),
+    /// The key that halved it at the last census.
+    cut: Option<Bytes>,
+    /// Its bytes at that census.
+    bytes_at_cut: u64,
+}
+
+impl Measured {
+    fn add_rate(&mut self, rate: u64) {
+        self.rate = Some(match self.rate {
+            Some(mean) => (mean * (RATE_SAMPLES - 1) + rate) / RATE_SAMPLES,
+            // The first interval may have the pages of a copy, so it does not count.
+            None => 0,
+        });
+    }
+
+    /// Forgets the load of a shard that is not held, or not counted.
+    fn forget_load(&mut self) {
+        self.rate = None;
+        self.peak = 0;
+        self.former_peak = 0;
+    }
 }
 
 impl Sizes {
@@ -49,12 +73,14 @@ impl Sizes {
         if self.planned == map.planned && !store.counted_starts().is_empty() {
             return false;
         }
+
         self.planned = map.planned;
         let starts = || map.shards.iter().map(|shard| &shard.start);
         if !starts().eq(store.counted_starts()) {
             let known = |span: &Span| {
-                let rank = self.shards.binary_search_by(|it| it.span.start.cmp(&span.start)).ok()?;
-                Some(self.shards[rank].clone()).filter(|it| it.span == *span)
+                let rank = self.shards.binary_search_by(|shard| shard.span.start.cmp(&span.start)).ok()?;
+                let shard = &self.shards[rank];
+                (shard.span == *span).then(|| shard.clone())
             };
             let measured = |(span, _)| known(&span).unwrap_or(Measured { span, ..Measured::default() });
             self.shards = map.iter().map(measured).collect();
@@ -65,10 +91,14 @@ impl Sizes {
 
     /// The bytes of each shard in this store; `None` until they are counted.
     pub fn bytes<K: Kv>(&self, state: &State<K>) -> Option<Vec<u64>> {
-        let last = || self.shards.iter().map(|shard| shard.bytes).collect();
-        // A repair makes the store forget its spans.
-        let counted = || state.store.span_bytes().filter(|bytes| bytes.len() == self.shards.len());
-        (self.planned == state.map.planned && !self.shards.is_empty()).then(|| counted().or_else(last))?
+        if self.planned != state.map.planned || self.shards.is_empty() {
+            return None;
+        }
+        match state.store.span_bytes() {
+            Some(counted) if counted.len() == self.shards.len() => Some(counted),
+            // A repair makes the store forget its spans.
+            _ => self.shards.iter().map(|shard| shard.bytes).collect(),
+        }
     }
 
     /// Continues the census. Returns whether this step has ended it.
@@ -77,13 +107,9 @@ impl Sizes {
             return false;
         };
         for (shard, bytes) in self.shards.iter_mut().zip(census.bytes()) {
-            shard.cut = (
-                bytes,
-                placement::halve(
-                    &shard.span.start,
-                    &census.quantiles(&shard.span, placement::HALVING_PIECES),
-                ),
-            );
+            let quantiles = census.quantiles(&shard.span, placement::HALVING_PIECES);
+            shard.cut = placement::halve(&shard.span.start, &quantiles);
+            shard.bytes_at_cut = bytes;
         }
         true
     }
@@ -98,31 +124,49 @@ impl Sizes {
     ) -> Vec<(u32, ShardLoad)> {
         self.follow_map(state);
         let millis = (state.now - self.measured_at).as_millis() as u64;
-        let changes = (millis > 0).then(|| state.store.take_span_changes());
+        let changes = if millis > 0 { Some(state.store.take_span_changes()) } else { None };
+        self.measured_at = state.now;
         let is_new_period = state.now - self.period_began >= state.config.sharding.planner.peak_period;
-        (self.measured_at, self.period_began) =
-            (state.now, if is_new_period { state.now } else { self.period_began });
-        let (counted, mut loads, mut has_old_cut) = (state.store.span_bytes(), Vec::new(), false);
+        if is_new_period {
+            self.period_began = state.now;
+        }
+
+        let counted = state.store.span_bytes();
+        let mut loads = Vec::new();
+        let mut has_old_cut = false;
         for (rank, shard) in self.shards.iter_mut().enumerate() {
-            shard.bytes = counted.as_ref().map(|counted| counted[rank]).or(shard.bytes);
+            if let Some(counted) = &counted {
+                shard.bytes = Some(counted[rank]);
+            }
             if is_new_period {
-                shard.peaks = [0, shard.peaks[0]];
+                shard.former_peak = shard.peak;
+                shard.peak = 0;
             }
-            let Some(bytes) = shard.bytes.filter(|_| state.holdings.held().covers(&shard.span)) else {
-                (shard.rate, shard.peaks) = (None, [0; 2]);
-                continue;
+            let bytes = match shard.bytes {
+                Some(bytes) if state.holdings.held().covers(&shard.span) => bytes,
+                _ => {
+                    shard.forget_load();
+                    continue;
+                }
             };
-            shard.peaks[0] = shard.peaks[0].max(bytes);
-            if let Some(rate) = changes.as_ref().map(|changes| changes[rank] * 1_000_000 / millis) {
-                // The first interval may have the pages of a copy, so it does not count.
-                shard.rate =
-                    Some(shard.rate.map_or(0, |mean| (mean * (RATE_SAMPLES - 1) + rate) / RATE_SAMPLES));
+
+            shard.peak = shard.peak.max(bytes);
+            if let Some(changes) = &changes {
+                shard.add_rate(changes[rank] * RATE_MILLIS / millis);
             }
-            let (is_large, (bytes_at_cut, cut)) = (bytes >= cut_bytes_min, &shard.cut);
-            has_old_cut |= is_large && bytes > bytes_at_cut + bytes_at_cut / 4;
-            let cut = cut.clone().filter(|_| is_large && bytes <= 2 * bytes_at_cut);
-            let (peak_bytes, changes) = (shard.peaks[0].max(shard.peaks[1]), shard.rate.unwrap_or(0) / 1_000);
-            loads.push((rank as u32, ShardLoad { bytes, peak_bytes, changes, cut, busy_cut: None }));
+
+            // A cut is old once the shard has grown by a quarter, and useless once it has doubled.
+            let is_large = bytes >= cut_bytes_min;
+            has_old_cut |= is_large && bytes > shard.bytes_at_cut + shard.bytes_at_cut / 4;
+            let has_cut = is_large && bytes <= 2 * shard.bytes_at_cut;
+            let load = ShardLoad {
+                bytes,
+                peak_bytes: shard.peak.max(shard.former_peak),
+                changes: shard.rate.unwrap_or(0) / RATE_SECONDS,
+                cut: if has_cut { shard.cut.clone() } else { None },
+                busy_cut: None,
+            };
+            loads.push((rank as u32, load));
         }
         if has_old_cut && may_split && !state.store.has_census() {
             expect_engine(state.store.count_spans(state.store.counted_starts().to_vec()));

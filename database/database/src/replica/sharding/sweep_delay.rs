@@ -15,24 +15,33 @@ use crate::replica::state::State;
 pub(in crate::replica) struct SweepDelay {
     /// The compacted revision that the sweep follows; `None` while the keyspace is whole.
     allowed: Option<Revision>,
-    /// Later compacted revisions, each with the time from which it is allowed. At most one a tick.
-    waiting: VecDeque<(Duration, Revision)>,
+    /// Later compactions, the oldest first. There is at most one for each tick.
+    waiting: VecDeque<Delayed>,
+}
+
+struct Delayed {
+    revision: Revision,
+    /// The time from which the sweep may follow it.
+    due: Duration,
 }
 
 impl SweepDelay {
     /// Lets the sweep follow the compactions that are old enough.
     pub fn follow<K: Kv>(&mut self, state: &mut State<K>) {
-        let (compacted, due) = (state.store.compacted(), state.now + state.config.sharding.sweep_delay);
+        let compacted = state.store.compacted();
         let mut allowed = self.allowed.unwrap_or(0);
-        if compacted > self.waiting.back().map_or(allowed, |(_, revision)| *revision) {
-            self.waiting.pop_back_if(|(time, _)| *time == due);
-            self.waiting.push_back((due, compacted));
+        if compacted > self.waiting.back().map_or(allowed, |last| last.revision) {
+            let due = state.now + state.config.sharding.sweep_delay;
+            self.waiting.pop_back_if(|last| last.due == due);
+            self.waiting.push_back(Delayed { revision: compacted, due });
         }
-        while let Some((_, revision)) = self.waiting.pop_front_if(|(time, _)| *time <= state.now) {
+
+        while let Some(Delayed { revision, .. }) = self.waiting.pop_front_if(|first| first.due <= state.now) {
             assert!(revision > allowed, "expected a compaction after {allowed}, found one at {revision}");
             allowed = revision;
         }
-        if self.allowed.replace(allowed) != Some(allowed) {
+        if self.allowed != Some(allowed) {
+            self.allowed = Some(allowed);
             state.store.hold_sweep("watches", Some(allowed));
             state.compacting = true;
         }
@@ -40,6 +49,9 @@ impl SweepDelay {
 
     /// The last compaction that the sweep may carry out now.
     pub fn sweepable(&self) -> Revision {
-        self.allowed.filter(|_| !self.waiting.is_empty()).unwrap_or(Revision::MAX)
+        match self.allowed {
+            Some(allowed) if !self.waiting.is_empty() => allowed,
+            _ => Revision::MAX,
+        }
     }
 }

@@ -23,7 +23,8 @@ use super::page_sizes::LAGGING_PAGES;
 use crate::ShardFlaw;
 use crate::node::Node;
 use crate::replica::base::{Base, reply_to_watches};
-use crate::shard_map::SpanSet;
+use crate::replica::reports::Cover;
+use crate::shard_map::{ShardMap, SpanSet};
 use crate::shard_messages::{EventsRequest, Request, Response};
 use crate::watch::{Fetched, Hub, HubOutput, Serial, bytes_of};
 
@@ -69,8 +70,10 @@ struct Fetch {
     watches: BTreeSet<Serial>,
     /// The first revision that has not been let out.
     from: Revision,
-    /// The last revision to fetch, and the entry that a replica has to apply for it.
-    to: (Revision, Index),
+    /// The last revision to fetch.
+    to: Revision,
+    /// The entry that a replica has to apply for that revision.
+    entry: Index,
     parts: Vec<Part>,
     /// A part has failed. It is asked for again after the next tick.
     is_stalled: bool,
@@ -79,9 +82,8 @@ struct Fetch {
 /// The share of some shards in a fetch.
 struct Part {
     ranks: Vec<usize>,
-    /// The member that is asked, and those that have failed before it. Without one the part has one
-    /// shard, and any replica is asked.
-    source: Option<(NodeId, BTreeSet<NodeId>)>,
+    /// Without a source the part has one shard, and any replica is asked.
+    source: Option<Source>,
     /// The request for the next page.
     request: EventsRequest,
     is_asked: bool,
@@ -91,13 +93,22 @@ struct Part {
     events: Vec<(u32, Event)>,
 }
 
+/// The member that is asked for a part.
+struct Source {
+    member: NodeId,
+    /// The members that have failed before it.
+    failed: BTreeSet<NodeId>,
+}
+
 impl Part {
     /// `from` is the first revision that its fetch has not let out.
     fn needs_page(&self, from: Revision) -> bool {
         let EventsRequest { from: next, to, bytes_max, .. } = &self.request;
         let bytes = |(_, event): &(u32, Event)| Event::OWN_BYTES + bytes_of(std::slice::from_ref(event));
         let has_room = || (self.events.iter().map(bytes).sum::<usize>() as u64) < *bytes_max;
-        !self.is_asked && (next.revision <= from || (self.reads_ahead && next.revision <= *to && has_room()))
+        let holds_fetch_back = next.revision <= from;
+        let may_read_ahead = self.reads_ahead && next.revision <= *to;
+        !self.is_asked && (holds_fetch_back || (may_read_ahead && has_room()))
     }
 }
 
@@ -119,6 +130,7 @@ impl Watches {
             self.all_changed = revision;
             return;
         }
+
         for step in operation.steps(decision.map(|decision| &decision.path[..])) {
             let (range, ranks) = match step {
                 Step::Put(put) => {
@@ -138,7 +150,8 @@ impl Watches {
     fn note_unknown_changes(&mut self, hub: &mut Hub, revision: Revision) {
         if self.noted < revision {
             hub.touch_all(self.noted + 1, revision);
-            (self.noted, self.all_changed) = (revision, revision);
+            self.noted = revision;
+            self.all_changed = revision;
         }
     }
 
@@ -162,16 +175,20 @@ impl Watches {
         self.sort(base, revision);
         let mut due = base.hub.take_due();
         if self.planned != base.state.map.planned {
-            (self.planned, self.all_changed) = (base.state.map.planned, revision);
+            // The ranks have changed, so all watches get new lanes.
+            self.planned = base.state.map.planned;
+            self.all_changed = revision;
             self.changed.clear();
             for lane in std::mem::take(&mut self.lanes).into_values() {
                 due.extend(lane.fetch.into_iter().flat_map(|fetch| fetch.watches).chain(lane.waiting));
             }
         }
         self.enqueue(base, due);
-        if !std::mem::take(&mut self.has_work) {
+        if !self.has_work {
             return;
         }
+
+        self.has_work = false;
         for key in self.lanes.keys().copied().collect::<Vec<_>>() {
             self.begin_fetch(base, key);
             self.let_out(base, key, out);
@@ -190,7 +207,7 @@ impl Watches {
             let Some(wanted) = base.hub.wanted(serial) else { continue };
             let Range { start, end } = base.state.map.ranks(&wanted.range.span());
             let is_old = wanted.from < base.state.store.revision() - SHARED_REVISIONS;
-            self.lanes.entry(LaneKey { ranks: (start, end), is_old }).or_default().waiting.push(serial);
+            self.lanes.entry(LaneKey { start, end, is_old }).or_default().waiting.push(serial);
             self.has_work = true;
         }
     }
@@ -199,33 +216,45 @@ impl Watches {
     fn begin_fetch<K: Kv>(&mut self, base: &Base<K>, key: LaneKey) {
         let Watches { lanes, changed, all_changed, last_fetch, .. } = self;
         let Some(lane) = lanes.get_mut(&key).filter(|lane| lane.fetch.is_none()) else { return };
-        let (mut near, mut watches, mut spans) = (None, BTreeSet::new(), Vec::new());
-        let (mut from, mut prev_kv) = (Revision::MAX, false);
+
+        let mut near = None;
+        let mut watches = BTreeSet::new();
+        let mut spans = Vec::new();
+        let mut from = Revision::MAX;
+        let mut prev_kv = false;
         lane.waiting.retain(|serial| {
             let Some(wanted) = base.hub.wanted(*serial) else { return false };
-            let is_near = (wanted.from - *near.get_or_insert(wanted.from)).abs() <= SHARED_REVISIONS;
+            let first_from = *near.get_or_insert(wanted.from);
+            let is_near = (wanted.from - first_from).abs() <= SHARED_REVISIONS;
             if is_near {
                 watches.insert(*serial);
                 spans.push(wanted.range.span());
-                (from, prev_kv) = (from.min(wanted.from), prev_kv || wanted.prev_kv);
+                from = from.min(wanted.from);
+                prev_kv |= wanted.prev_kv;
             }
             !is_near
         });
         if watches.is_empty() {
             return;
         }
-        let (keys, to) = (SpanSet::from_iter(spans), base.state.store.revision());
+
+        let keys = SpanSet::from_iter(spans);
+        let to = base.state.store.revision();
         let has_changed = |rank: &usize| *changed.get(rank).unwrap_or(&0).max(all_changed) >= from;
-        let ranks: Vec<usize> = (key.ranks.0..key.ranks.1).filter(has_changed).collect();
+        let ranks: Vec<usize> = (key.start..key.end).filter(has_changed).collect();
         let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
         let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
-        let page_bytes =
-            base.state.config.sharding.page_bytes.saturating_mul(if key.is_old { LAGGING_PAGES } else { 1 });
-        let bytes_max = page_bytes.div_ceil(parts.len().div_ceil(FETCH_PAGES).max(1));
-        parts.iter_mut().for_each(|part| part.request.bytes_max = bytes_max as u64);
+
+        let pages = if key.is_old { LAGGING_PAGES } else { 1 };
+        let page_bytes = base.state.config.sharding.page_bytes.saturating_mul(pages);
+        let parts_per_page = parts.len().div_ceil(FETCH_PAGES).max(1);
+        for part in &mut parts {
+            part.request.bytes_max = page_bytes.div_ceil(parts_per_page) as u64;
+        }
+
         *last_fetch += 1;
-        let to = (to, base.state.point.index);
-        lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, parts, is_stalled: false });
+        let entry = base.state.point.index;
+        lane.fetch = Some(Fetch { number: *last_fetch, watches, from, to, entry, parts, is_stalled: false });
     }
 
     /// Asks for the next page of each part that holds the fetch back, or soon will.
@@ -234,12 +263,12 @@ impl Watches {
         for (place, part) in fetch.parts.iter_mut().enumerate() {
             if part.needs_page(fetch.from) {
                 part.is_asked = true;
-                let members = match part.source {
-                    Some((member, _)) => vec![member],
+                let members = match &part.source {
+                    Some(source) => vec![source.member],
                     None => base.reports.sources(&base.state, part.ranks[0]),
                 };
                 let owner = Owner::Watches { lane: key, fetch: fetch.number, part: place };
-                calls.call(&base.state, owner, members, fetch.to.1, Request::Events(part.request.clone()));
+                calls.call(&base.state, owner, members, fetch.entry, Request::Events(part.request.clone()));
             }
         }
     }
@@ -248,35 +277,35 @@ impl Watches {
         &mut self,
         base: &mut Base<K>,
         key: LaneKey,
-        (number, place): (u64, usize),
+        number: u64,
+        place: usize,
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
         // A fetch ends early for waiting watches, and would drop what it has read ahead.
         let is_alone = self.lanes.get(&key).is_some_and(|lane| lane.waiting.is_empty());
-        let Some(fetch) = self.open_fetch(key).filter(|it| it.number == number) else { return };
+        let Some(fetch) = self.open_fetch(key).filter(|fetch| fetch.number == number) else { return };
         let part = &mut fetch.parts[place];
         assert!(
             part.is_asked,
             "expected events for a part that was asked for, found some for the shards {:?}",
             part.ranks
         );
-        (part.is_asked, part.reads_ahead) = (false, false);
+        part.is_asked = false;
+        part.reads_ahead = false;
         match response {
             Some(Response::Events(EventPage { events, next })) if next > part.request.from => {
-                (part.request.from, part.reads_ahead) = (next, is_alone);
+                part.request.from = next;
+                part.reads_ahead = is_alone;
                 part.events.extend(events);
                 self.let_out(base, key, out);
             }
             // The watches get the earlier events first. Then the part is asked again.
             _ if part.request.from.revision > fetch.from => {}
-            None | Some(Response::Compacted(_)) if part.source.is_some() => {
-                let failed = part
-                    .source
-                    .take()
-                    .into_iter()
-                    .flat_map(|(last, others)| others.into_iter().chain([last]));
-                let mut parts = divide(base, &part.ranks, &part.request, &failed.collect());
+            None | Some(Response::Compacted(_)) if let Some(source) = &part.source => {
+                let mut failed = source.failed.clone();
+                failed.insert(source.member);
+                let mut parts = divide(base, &part.ranks, &part.request, &failed);
                 // The other parts keep their places, which their calls name.
                 let last = parts.pop().expect("a part has a shard");
                 *part = Part { events: std::mem::take(&mut part.events), ..last };
@@ -284,7 +313,8 @@ impl Watches {
             }
             Some(Response::Compacted(compacted)) => {
                 // A replica keeps compacted history for a moment, so the later watches may go on.
-                let (from, mut outputs) = (part.request.from.revision, HubOutput::new());
+                let from = part.request.from.revision;
+                let mut outputs = HubOutput::new();
                 for serial in fetch.watches.clone() {
                     if base.hub.wanted(serial).is_some_and(|wanted| wanted.from <= from) {
                         base.hub.cancel_remote(serial, compacted, base.state.store.revision(), &mut outputs);
@@ -294,7 +324,10 @@ impl Watches {
                 self.end_fetch(base, key);
             }
             // No replica has answered, or a range tombstone is not expanded yet.
-            _ => return fetch.is_stalled = true,
+            _ => {
+                fetch.is_stalled = true;
+                return;
+            }
         }
         self.has_work = true;
     }
@@ -304,7 +337,10 @@ impl Watches {
         let follows_fastest = base.state.has(ShardFlaw::WatchFollowsFastestPart);
         let Some(lane) = self.lanes.get_mut(&key) else { return };
         let Some(fetch) = &mut lane.fetch else { return };
-        let (reached, last) = (fetch.parts.iter().map(|part| part.request.from.revision), fetch.to.0);
+
+        // The first revision that cannot be let out yet.
+        let last = fetch.to;
+        let reached = fetch.parts.iter().map(|part| part.request.from.revision);
         let end = if follows_fastest { reached.max() } else { reached.min() };
         let end = end.map_or(last + 1, |end| end.min(last + 1));
         if end <= fetch.from {
@@ -315,16 +351,10 @@ impl Watches {
             last <= revision,
             "expected events up to this member's revision {revision}, found a fetch up to {last}"
         );
-        let mut events = Vec::with_capacity(fetch.parts.iter().map(|part| part.events.len()).sum());
-        for part in &mut fetch.parts {
-            let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
-            events.extend(part.events.drain(..whole));
-        }
-        events.sort_by(|(sub, one), (next_sub, next)| {
-            (one.kv.mod_revision, sub, &one.kv.key).cmp(&(next.kv.mod_revision, next_sub, &next.kv.key))
-        });
-        let events: Vec<Event> = events.into_iter().map(|(_, event)| event).collect();
-        let (mut left, mut outputs) = (&events[..], HubOutput::new());
+
+        let events = take_events_before(&mut fetch.parts, end);
+        let mut left = &events[..];
+        let mut outputs = HubOutput::new();
         while fetch.from < end {
             // Clients limit the size of a message, so an output has one page at most.
             let events = take_page(&mut left, base.state.config.sharding.page_bytes);
@@ -333,6 +363,7 @@ impl Watches {
             base.hub.feed(&mut fetch.watches, &fetched, revision, &mut outputs);
         }
         reply_to_watches(outputs, out);
+
         let needs_next = |serial: &Serial| base.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
         if end > last || !lane.waiting.is_empty() || !fetch.watches.iter().any(needs_next) {
             self.end_fetch(base, key);
@@ -354,7 +385,9 @@ impl Watches {
             fetch.is_stalled = false;
             fetch.watches.retain(is_open);
             lane.waiting.retain(is_open);
-            lane.fetch.take_if(|fetch| fetch.watches.is_empty());
+            if fetch.watches.is_empty() {
+                lane.fetch = None;
+            }
             self.has_work = true;
         }
     }
@@ -364,9 +397,23 @@ impl Watches {
     }
 }
 
+/// Takes the events below the revision `end` from all parts, in the order in which they happened.
+fn take_events_before(parts: &mut [Part], end: Revision) -> Vec<Event> {
+    let mut events = Vec::with_capacity(parts.iter().map(|part| part.events.len()).sum());
+    for part in parts {
+        let whole = part.events.partition_point(|(_, event)| event.kv.mod_revision < end);
+        events.extend(part.events.drain(..whole));
+    }
+    events.sort_by(|(sub, one), (next_sub, next)| {
+        (one.kv.mod_revision, sub, &one.kv.key).cmp(&(next.kv.mod_revision, next_sub, &next.kv.key))
+    });
+    events.into_iter().map(|(_, event)| event).collect()
+}
+
 /// Takes the first revisions of some events, up to the one that reaches `bytes_max`.
 fn take_page<'e>(events: &mut &'e [Event], bytes_max: usize) -> &'e [Event] {
-    let (mut taken, mut bytes) = (0, 0);
+    let mut taken = 0;
+    let mut bytes = 0;
     for revision in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
         taken += revision.len();
         bytes += revision.len() * Event::OWN_BYTES + bytes_of(revision);
@@ -384,47 +431,46 @@ fn divide<K: Kv>(
     request: &EventsRequest,
     failed: &BTreeSet<NodeId>,
 ) -> Vec<Part> {
-    let (shared, separate) = match ranks.len() {
-        ..=SEPARATE_SHARDS_MAX => (BTreeMap::new(), ranks.to_vec()),
-        _ => base.reports.cover(
-            &base.state,
-            ranks.iter().copied(),
-            failed,
-            base.state.point.index.0 / TURN_ENTRIES,
-        ),
+    let cover = if ranks.len() <= SEPARATE_SHARDS_MAX {
+        Cover { shares: BTreeMap::new(), others: ranks.to_vec() }
+    } else {
+        let turn = base.state.point.index.0 / TURN_ENTRIES;
+        base.reports.cover(&base.state, ranks.iter().copied(), failed, turn)
     };
-    let groups = shared.into_iter().map(|(member, ranks)| (Some(member), ranks));
+
+    let shared = cover.shares.into_iter().map(|(member, ranks)| (Some(member), ranks));
+    let separate = cover.others.into_iter().map(|rank| (None, vec![rank]));
     let mut parts = Vec::new();
-    for (member, ranks) in groups.chain(separate.into_iter().map(|rank| (None, vec![rank]))) {
-        let mut left = ranks.into_iter().peekable();
-        while left.peek().is_some() {
-            let (mut ranks, mut spans, mut bytes) = (Vec::new(), Vec::new(), 0);
-            while let Some(rank) = left.next_if(|_| bytes < PART_BYTES_MAX) {
-                let own = spans_within(&request.spans, &base.state.map.span(rank));
-                bytes += own.encoded_bytes();
-                spans.extend_from_slice(own.spans());
-                ranks.push(rank);
+    for (member, ranks) in shared.chain(separate) {
+        let mut left = &ranks[..];
+        while !left.is_empty() {
+            let mut part = take_part(&base.state.map, &mut left, request);
+            if part.ranks.len() > 1 {
+                part.source = member.map(|member| Source { member, failed: failed.clone() });
             }
-            let source = member.filter(|_| ranks.len() > 1).map(|member| (member, failed.clone()));
-            let EventsRequest { from, to, prev_kv, bytes_max, .. } = request;
-            let request = EventsRequest {
-                spans: spans.into_iter().collect(),
-                from: from.clone(),
-                to: *to,
-                prev_kv: *prev_kv,
-                bytes_max: *bytes_max,
-            };
-            parts.push(Part {
-                ranks,
-                source,
-                request,
-                is_asked: false,
-                reads_ahead: false,
-                events: Vec::new(),
-            });
+            parts.push(part);
         }
     }
     parts
+}
+
+/// Makes a part without a source from as many of the `left` ranks as fit into one request.
+fn take_part(map: &ShardMap, left: &mut &[usize], request: &EventsRequest) -> Part {
+    let mut ranks = Vec::new();
+    let mut spans = Vec::new();
+    let mut bytes = 0;
+    while bytes < PART_BYTES_MAX
+        && let Some(&rank) = left.split_off_first()
+    {
+        let own = spans_within(&request.spans, &map.span(rank));
+        bytes += own.encoded_bytes();
+        spans.extend_from_slice(own.spans());
+        ranks.push(rank);
+    }
+
+    let request =
+        EventsRequest { spans: spans.into_iter().collect(), from: request.from.clone(), ..*request };
+    Part { ranks, source: None, request, is_asked: false, reads_ahead: false, events: Vec::new() }
 }
 
 /// The keys of a set in a shard, or a span around them if their list would be too long.

@@ -19,7 +19,7 @@ use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
 use crate::node::{Applied, Refusal, Reply};
-use crate::replica::batch::Batch;
+use crate::replica::batch::{AbandonedRange, Batch};
 use crate::session::INTERNAL;
 use crate::shard_map::{
     Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange, ShardMap,
@@ -37,6 +37,7 @@ impl<K: Kv> State<K> {
             self.sessions.record(&envelope);
             return Ok(Reply::Refused(Refusal::Moving));
         }
+
         let (caller, operation) = match &envelope.change {
             Change::Move(change) => return self.change_move(&envelope, change, batch),
             Change::Store(operation) if envelope.origin == INTERNAL => (&Caller::Member, operation),
@@ -48,6 +49,7 @@ impl<K: Kv> State<K> {
                 return Ok(self.change_metadata(index, envelope.origin, envelope.change, batch));
             }
         };
+
         let reply = self.operate(index, caller, operation, batch)?;
         self.sessions.record(&envelope);
         Ok(reply)
@@ -60,10 +62,11 @@ impl<K: Kv> State<K> {
         | Change::FurtherLearner { caller, .. }
         | Change::Votes(caller, _)
         | Change::Shards(caller, _) = &change
-            && let Err(error) = self.auth.rights(caller).and_then(|rights| rights.all())
+            && let Err(error) = self.permits_all(caller)
         {
             return Reply::Denied(error);
         }
+
         let learners_max = change.learners_max();
         let State { store, cluster, map, point, .. } = self;
         match change {
@@ -71,18 +74,10 @@ impl<K: Kv> State<K> {
                 unreachable!("operations are applied to the keys")
             }
             // Only a divided keyspace has decisions. Here one has no effect.
-            Change::Decided(caller, _) => {
-                return self
-                    .auth
-                    .rights(&caller)
-                    .and_then(|it| it.all())
-                    .map_or_else(Reply::Denied, |()| Reply::Completed);
-            }
+            Change::Decided(caller, _) => return completed_or_denied(self.permits_all(&caller)),
             Change::Users(caller, change) => return self.change_users(&caller, change, &mut batch.applied),
             Change::TicketLogin(login) => {
-                return self
-                    .log_in(*login, &mut batch.applied)
-                    .map_or_else(Reply::Denied, |()| Reply::Completed);
+                return completed_or_denied(self.log_in(*login, &mut batch.applied));
             }
             Change::Membership(_, change) | Change::FurtherLearner { change, .. } => {
                 return self.change_members(index, change, learners_max);
@@ -93,7 +88,8 @@ impl<K: Kv> State<K> {
             Change::Time(None) => expect_engine(times::clear(store)),
             Change::Backup(change) => {
                 self.compacting |= store.is_sweep_held();
-                expect_engine(change.apply(store).and_then(|()| hold_history(store)));
+                expect_engine(change.apply(store));
+                expect_engine(hold_history(store));
             }
             Change::Publish(attributes) => cluster.publish(store, attributes),
             Change::Votes(_, change) => cluster.change_votes(store, index, change),
@@ -115,6 +111,11 @@ impl<K: Kv> State<K> {
             return Ok(());
         }
         self.rights(caller)?.check(operation, lease_keys)
+    }
+
+    /// Whether a caller may do everything.
+    fn permits_all(&self, caller: &Caller) -> Result<(), AuthError> {
+        self.auth.rights(caller)?.all()
     }
 
     fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AuthError> {
@@ -140,10 +141,14 @@ impl<K: Kv> State<K> {
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
         let has_met_damage = Cell::new(false);
-        let permitted = self.permits(caller, operation, &|id| {
-            let denied = self.denied_lease_key(index, caller, operation, id);
-            Vec::from_iter(denied.inspect_err(|_| has_met_damage.set(true)).unwrap_or_default())
-        });
+        let denied_keys = |lease| match self.denied_lease_key(index, caller, operation, lease) {
+            Ok(key) => Vec::from_iter(key),
+            Err(Damaged) => {
+                has_met_damage.set(true);
+                Vec::new()
+            }
+        };
+        let permitted = self.permits(caller, operation, &denied_keys);
         if has_met_damage.get() {
             return Err(Damaged);
         }
@@ -152,6 +157,7 @@ impl<K: Kv> State<K> {
             self.note_outcome(FirstOutcome::Unchanged);
             return Ok(Reply::Denied(error));
         }
+
         let is_repeated = self.config.flaws.apply_again_after_restart;
         let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
@@ -161,11 +167,10 @@ impl<K: Kv> State<K> {
             after == before || after == before + 1,
             "expected revision {before} or the next one after entry {index}, found {after}"
         );
-        self.note_outcome(if after == before {
-            FirstOutcome::Unchanged
-        } else {
-            FirstOutcome::of_change(&done.outcome)
-        });
+
+        let outcome =
+            if after == before { FirstOutcome::Unchanged } else { FirstOutcome::of_change(&done.outcome) };
+        self.note_outcome(outcome);
         Ok(self.note_effects(operation, done, batch))
     }
 
@@ -186,6 +191,7 @@ impl<K: Kv> State<K> {
         if !self.store.may_be_deleted_unseen(&key) {
             return Ok(Some(key));
         }
+
         // A lease without keys ends without a revision.
         let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
         match self.first_outcome(index) {
@@ -251,6 +257,7 @@ impl<K: Kv> State<K> {
             }
             _ => {}
         }
+
         self.compacting |= done.later.is_some();
         batch.add_revision(done.revision, done.events, done.later);
         Reply::Applied { revision: done.revision, outcome: done.outcome }
@@ -284,13 +291,16 @@ impl<K: Kv> State<K> {
     fn log_in(&mut self, login: TicketLogin, applied: &mut Applied) -> Result<(), AuthError> {
         let accepted =
             self.auth.log_in(login.token.clone().unwrap_or_default(), login.user.clone(), login.checked)?;
+
         let name = login.record();
         let stored = self.store.meta(&name).and_then(|stored| decode_stored(stored, "authenticators"));
         let mut replays: Replays = expect_engine(stored).unwrap_or_default();
         replays.admit(&login)?;
         self.store.set_meta(&name, Some(replays.to_bytes()));
 
-        applied.logins.extend(login.token.map(|_| accepted));
+        if login.token.is_some() {
+            applied.logins.push(accepted);
+        }
         Ok(())
     }
 
@@ -299,25 +309,34 @@ impl<K: Kv> State<K> {
         if let Err(error) = self.map.check(&change.action) {
             return Reply::ShardError(error);
         }
+
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
         let before = self.map.positions();
         let changed = self.cluster.change_list(&mut self.store, index, change, learners_max);
         self.tally.promotions += u64::from(is_promotion && changed.is_ok());
-        if let Some(list) = self.cluster.list().filter(|_| changed.is_ok() && self.map.is_divided())
-            && self.map.follow_members(index, list)
+
+        if changed.is_ok()
+            && self.map.is_divided()
+            && let Some(list) = self.cluster.list()
         {
-            self.store_map(before);
+            let has_changed_map = self.map.follow_members(index, list);
+            if has_changed_map {
+                self.store_map(before);
+            }
         }
+        // This only drops the intents about former members.
         self.change_intents(|_, _| {});
         Reply::Membership(changed)
     }
 
     fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
-        let (before, pinned) = (self.map.positions(), self.intents.pinned_spans(&self.map));
+        let before = self.map.positions();
+        let pinned = self.intents.pinned_spans(&self.map);
         if let Err(error) = self.map.change(index, change.clone(), &self.members()) {
             return Reply::ShardError(error);
         }
         self.store_map(before);
+
         match change {
             ShardChange::Auto(mode) => {
                 self.auto = mode;
@@ -325,7 +344,8 @@ impl<K: Kv> State<K> {
             }
             ShardChange::Abandon(order) => {
                 let span = self.map.span(order.rank as usize);
-                batch.abandoned = Some((span.clone(), self.store.revision()));
+                batch.abandoned =
+                    Some(AbandonedRange { span: span.clone(), revision_before: self.store.revision() });
                 self.abandon(&span);
             }
             ShardChange::Intend(change) => self.change_intents(|intents, map| {
@@ -365,6 +385,7 @@ impl<K: Kv> State<K> {
         // A watch that has seen all revisions so far continues at the next one, which must be compacted.
         expect_engine(self.store.bump_revision(2));
         self.compacting = true;
+
         let mut abandoned = expect_engine(self.abandoned());
         abandoned.retain(|(former, _)| !span.covers(former));
         abandoned.push((span.clone(), self.store.revision()));
@@ -380,7 +401,8 @@ impl<K: Kv> State<K> {
     }
 
     fn try_hold_abandoned(&mut self) -> Result<(), StoreError> {
-        let (me, revision) = (self.config.me, self.store.revision());
+        let me = self.config.me;
+        let revision = self.store.revision();
         for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
             let is_own =
                 self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
@@ -402,5 +424,12 @@ impl<K: Kv> State<K> {
         }
         self.store.set_meta(META_SHARDS, Some(self.map.to_bytes()));
         self.follow_map();
+    }
+}
+
+fn completed_or_denied(result: Result<(), AuthError>) -> Reply {
+    match result {
+        Ok(()) => Reply::Completed,
+        Err(error) => Reply::Denied(error),
     }
 }

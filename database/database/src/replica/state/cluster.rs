@@ -62,7 +62,7 @@ impl Cluster {
 
     /// Whether a member is a learner, or is not listed.
     pub fn is_learner(&self, member: NodeId) -> bool {
-        self.list().is_some_and(|list| list.members.get(&member).is_none_or(|it| it.is_learner))
+        self.list().is_some_and(|list| list.members.get(&member).is_none_or(|listed| listed.is_learner))
     }
 
     pub fn is_corrupt(&self, member: NodeId) -> bool {
@@ -92,9 +92,11 @@ impl Cluster {
         {
             list.readmit(*id, member.clone());
         }
+
         let has_started = |id| self.attributes.contains_key(&id);
         let list =
             MemberList::changed(self.list(), index, change, self.own.level, learners_max, has_started)?;
+
         // No member would lower the alarms of a removed member.
         let alarms = self.own.alarms.len();
         self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
@@ -122,13 +124,15 @@ impl Cluster {
         origin: NodeId,
         change: MemberChange,
     ) {
-        let (revision, compacted) = (store.revision(), store.compacted());
+        let revision = store.revision();
+        let compacted = store.compacted();
         let now = || Comparison { at: point.index, revision, compacted, hashes: BTreeMap::new() };
         if map.is_divided() && change == MemberChange::Compare {
             store.set_meta(META_COMPARISON, Some(ShardComparison::new(point.index, map).to_bytes()));
         }
         // A member of a divided keyspace may have hashed a part of it.
-        if !(map.is_divided() && matches!(change, MemberChange::Compared { .. })) {
+        let is_partial_hash = map.is_divided() && matches!(change, MemberChange::Compared { .. });
+        if !is_partial_hash {
             self.own.change(change, origin, &point.configuration.voters, now);
         }
         self.store_own(store);
@@ -144,7 +148,8 @@ impl Cluster {
     ) {
         let stored = expect_engine(store.meta(META_COMPARISON));
         if let Some(mut shards) = expect_engine(ShardComparison::decode_for(stored, at))
-            && let Some(comparison) = self.own.comparison.as_mut().filter(|it| it.at == at)
+            && let Some(comparison) = &mut self.own.comparison
+            && comparison.at == at
         {
             comparison.hashes.insert(origin, 0);
             self.own.raise_corrupt(shards.add(origin, sums));
@@ -156,7 +161,9 @@ impl Cluster {
     fn store_own<K: Kv>(&mut self, store: &mut Store<K>) {
         // A removed member may raise its alarm again before it ends. Older programs keep that
         // alarm, and all replicas must have the same.
-        if let Some(list) = self.list.as_ref().filter(|_| self.own.level >= Level::CALLERS) {
+        if self.own.level >= Level::CALLERS
+            && let Some(list) = &self.list
+        {
             self.own.alarms.retain(|alarm| !list.is_former(alarm.member));
         }
         store.set_meta(META_CLUSTER, Some(self.own.to_bytes()));

@@ -28,19 +28,29 @@ pub(in crate::replica) struct Holdings {
     dropped: SpanSet,
     /// The dropped spans that are being cleared.
     clearing: Option<(SpanSet, ClearCursor)>,
-    /// The last durable entry, and the keys that were held there.
-    pub persisted: (Index, SpanSet),
+    pub persisted: PersistedKeys,
     /// Counts for the pages of lists. They are valid for as long as the same keys are held.
     pub counts: Arc<CountCache>,
+}
+
+/// What a crash would leave of the holdings.
+#[derive(Clone, Default)]
+pub(in crate::replica) struct PersistedKeys {
+    /// The last entry that is durable in the store.
+    pub index: Index,
+    /// The keys that were held at that entry.
+    pub held: SpanSet,
 }
 
 impl Holdings {
     /// Reads the holdings of a store that is durable up to this entry.
     pub fn load<K: Kv>(&mut self, store: &Store<K>, index: Index) -> Result<(), StoreError> {
         self.held = decode_stored(store.meta(META_HELD)?, "held keys")?.unwrap_or_else(SpanSet::all);
-        (self.partial, self.dropped) =
+        let (partial, dropped) =
             decode_stored(store.meta(META_UNHELD)?, "partial spans")?.unwrap_or_default();
-        self.persisted = (index, self.held.clone());
+        self.partial = partial;
+        self.dropped = dropped;
+        self.persisted = PersistedKeys { index, held: self.held.clone() };
         Ok(())
     }
 
@@ -127,6 +137,7 @@ impl Holdings {
             self.clearing.get_or_insert_with(|| (self.dropped.clone(), ClearCursor::default()));
         let kept = keys.without(&self.dropped);
         assert!(kept.spans().is_empty(), "expected to clear only dropped keys, found {kept:?} among them");
+
         let sweep = store.clear_step(keys.spans(), cursor, changes)?;
         if sweep == Sweep::Done {
             self.dropped = self.dropped.without(keys);
@@ -140,7 +151,8 @@ impl Holdings {
     pub fn set_held<K: Kv>(&mut self, store: &mut Store<K>, held: SpanSet) {
         store.set_meta(META_HELD, Some(held.to_bytes()));
         if held != self.held {
-            (self.held, self.counts) = (held, Arc::default());
+            self.held = held;
+            self.counts = Arc::default();
         }
     }
 
@@ -168,8 +180,8 @@ impl Holdings {
     /// Takes keys out of the partial spans, and returns those that were there.
     fn take_partial(&mut self, keys: &SpanSet) -> SpanSet {
         let mut taken = Vec::new();
-        for (span, cursor) in self.partial.extract_if(.., |(span, _)| keys.overlaps(span)).collect::<Vec<_>>()
-        {
+        let overlapping: Vec<_> = self.partial.extract_if(.., |(span, _)| keys.overlaps(span)).collect();
+        for (span, cursor) in overlapping {
             let all = SpanSet::from_iter([span]);
             let left = all.without(keys);
             taken.extend_from_slice(all.without(&left).spans());

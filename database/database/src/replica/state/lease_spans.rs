@@ -37,10 +37,18 @@ impl Known {
             None => Span { start: Bytes::copy_from_slice(key), end: Some(successor(key)) },
         };
         self.keys = self.keys.with(&SpanSet::from_iter([own]));
-        let shared =
-            |pair: &&[Span]| pair[0].start.iter().zip(&pair[1].start).take_while(|(a, b)| a == b).count();
-        let spans = self.keys.spans();
-        if let Some([one, next]) = spans.windows(2).filter(|_| spans.len() > SPANS_MAX).max_by_key(shared) {
+        if self.keys.spans().len() > SPANS_MAX {
+            self.join_nearest();
+        }
+    }
+
+    /// Joins the two neighbouring spans whose starts have the longest common prefix.
+    fn join_nearest(&mut self) {
+        let common_bytes = |pair: &&[Span]| {
+            let bytes = pair[0].start.iter().zip(&pair[1].start);
+            bytes.take_while(|(one, other)| one == other).count()
+        };
+        if let Some([one, next]) = self.keys.spans().windows(2).max_by_key(common_bytes) {
             let both = Span { start: one.start.clone(), end: next.end.clone() };
             self.keys = self.keys.with(&SpanSet::from_iter([both]));
         }
@@ -87,9 +95,12 @@ impl LeaseSpans {
     /// Takes all keys that a lease had at the entry `read_at`.
     pub fn learn<'k>(&mut self, lease: LeaseId, read_at: Index, keys: impl Iterator<Item = &'k Bytes>) {
         if let Some(known) = self.0.get_mut(&lease)
-            && known.since.take_if(|since| *since <= read_at).is_some()
+            && known.since.is_some_and(|since| since <= read_at)
         {
-            keys.for_each(|key| known.add(key));
+            known.since = None;
+            for key in keys {
+                known.add(key);
+            }
         }
     }
 }

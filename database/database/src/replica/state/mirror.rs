@@ -22,7 +22,7 @@ use crate::moving::Room;
 use crate::moving::witness::{self, Witness};
 use crate::named_grants::META_GRANTS;
 use crate::node::{Done, Node, Refusal, Reply};
-use crate::replica::batch::Batch;
+use crate::replica::batch::{AbandonedRange, Batch};
 
 const OUTDATED: Reply = Reply::Refused(Refusal::Moving);
 /// The reply to a page or a revision whose predecessor was lost on its way to the log.
@@ -34,18 +34,18 @@ impl<K: Kv> State<K> {
     /// Whether the phase of the move, or the fence of a standby, forbids an ordinary change.
     pub(super) fn is_barred_by_move(&self, change: &Change) -> bool {
         let moving = &self.moving;
-        (moving.phase.is_under_way() || moving.is_fenced())
-            && match change {
-                Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => {
-                    !moving.takes_changes()
-                }
-                Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
-                // Shards skip revisions.
-                Change::Shards(..) => true,
-                // The base grows without new revisions, so sound replicas would seem to differ.
-                Change::Cluster(_, MemberChange::Compare) => self.moving.next_page.is_some(),
-                _ => false,
-            }
+        if !moving.phase.is_under_way() && !moving.is_fenced() {
+            return false;
+        }
+        match change {
+            Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => !moving.takes_changes(),
+            Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
+            // Shards skip revisions.
+            Change::Shards(..) => true,
+            // The base grows without new revisions, so sound replicas would seem to differ.
+            Change::Cluster(_, MemberChange::Compare) => self.moving.next_page.is_some(),
+            _ => false,
+        }
     }
 
     /// Tells the node whether it ends leases, if there has been a move.
@@ -85,15 +85,25 @@ impl<K: Kv> State<K> {
             _ => self.change_records(change.clone(), batch),
         };
         self.sessions.record(envelope);
+
         if let (Step::Begin { compacted, .. }, Reply::Completed) = (&change.step, &reply) {
-            let ended = expect_engine(self.store.present_leases()).into_iter();
-            batch.applied.leases.extend(ended.map(|(id, ..)| (id, None)));
-            (batch.abandoned, self.was_emptied) = (Some((Span::ALL, self.store.revision())), true);
-            self.record_position();
-            expect_engine(self.store.start_over(*compacted));
-            batch.has_emptied_store = true;
+            self.empty_store(*compacted, batch);
         }
         Ok(reply)
+    }
+
+    /// Gives up all keys and leases, for a new copy whose history begins at `compacted`.
+    fn empty_store(&mut self, compacted: Revision, batch: &mut Batch) {
+        for (id, ..) in expect_engine(self.store.present_leases()) {
+            batch.applied.leases.push((id, None));
+        }
+        batch.abandoned = Some(AbandonedRange { span: Span::ALL, revision_before: self.store.revision() });
+        self.was_emptied = true;
+
+        // The emptied store is durable at once, so it needs the position of this entry first.
+        self.record_position();
+        expect_engine(self.store.start_over(compacted));
+        batch.has_emptied_store = true;
     }
 
     fn leave_witness(&mut self, witness: Witness) -> Reply {
@@ -123,7 +133,8 @@ impl<K: Kv> State<K> {
 
     /// A copy replaces nothing of this cluster's own, and no revision gets other content.
     fn may_start_over(&self, compacted: Revision) -> bool {
-        let (revision, is_idle) = (self.store.revision(), self.moving.phase == Phase::Idle);
+        let revision = self.store.revision();
+        let is_idle = self.moving.phase == Phase::Idle;
         let least =
             if is_idle || self.moving.next_page.is_some() { self.store.compacted() } else { revision + 1 };
         let is_unused = revision == 1 && self.auth.users().next().is_none() && !self.map.is_divided();
@@ -136,14 +147,16 @@ impl<K: Kv> State<K> {
             Some(next) if page == next => {}
             _ => return Ok(Reply::Completed),
         }
+
         let (marks, versions): (Vec<_>, Vec<_>) =
-            changes.iter().cloned().partition(|it| it.kv.key.is_empty());
+            changes.iter().cloned().partition(|change| change.kv.key.is_empty());
         match self.store.add_base(&versions) {
             Err(error) if !error.is_fatal() => {
                 return Ok(Reply::Applied { revision: self.store.revision(), outcome: Err(error) });
             }
             added => unless_damaged(added)?,
         }
+
         let mut moving = MoveState::clone(&self.moving);
         moving.next_page = (!changes.is_empty()).then_some(page + 1);
         moving.proofs.saved = moving.saved_revision();
@@ -162,8 +175,11 @@ impl<K: Kv> State<K> {
             Operation::Compact { .. } => (self.store.compacted(), self.store.revision()),
             _ => (self.store.revision(), self.store.revision() + 1),
         };
-        if revision <= done || revision > reachable {
-            return Ok(if revision <= done { Reply::Completed } else { TOO_EARLY });
+        if revision <= done {
+            return Ok(Reply::Completed);
+        }
+        if revision > reachable {
+            return Ok(TOO_EARLY);
         }
         for id in leases_of(operation) {
             if !expect_engine(self.store.has_lease(id)) {
@@ -179,7 +195,8 @@ impl<K: Kv> State<K> {
         MoveChange { epoch, standby, step }: MoveChange,
         batch: &mut Batch,
     ) -> Reply {
-        let (mut moving, revision) = (MoveState::clone(&self.moving), self.store.revision());
+        let mut moving = MoveState::clone(&self.moving);
+        let revision = self.store.revision();
         if let Step::Begin { users, .. } | Step::Users(users) = &step {
             if let Err(error) = self.auth.adopt(users.revision, users.changes.clone()) {
                 return Reply::Denied(error);
@@ -187,13 +204,17 @@ impl<K: Kv> State<K> {
             moving.users_revision = users.revision;
             self.store_users();
         }
+
         match step {
             Step::Begin { id, cluster_id, term, is_standby, .. } => {
                 if moving.phase == Phase::Idle {
-                    (moving.id, moving.is_standby) = (id, is_standby);
-                    (moving.cluster_id, moving.term) = (cluster_id, term);
+                    moving.id = id;
+                    moving.is_standby = is_standby;
+                    moving.cluster_id = cluster_id;
+                    moving.term = term;
                 }
-                (moving.next_page, moving.marks) = (Some(0), Vec::new());
+                moving.next_page = Some(0);
+                moving.marks = Vec::new();
                 moving.enter(Phase::Copying, revision, "");
             }
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
@@ -216,7 +237,8 @@ impl<K: Kv> State<K> {
             }
             // Patroni fails if the term of a cluster goes down.
             Step::Identify { cluster_id, term } => {
-                (moving.cluster_id, moving.term) = (cluster_id, term.max(moving.term))
+                moving.cluster_id = cluster_id;
+                moving.term = term.max(moving.term);
             }
             Step::Replace { cluster_id, term } => {
                 let least = if cluster_id == moving.cluster_id { moving.term } else { 0 };
@@ -225,10 +247,18 @@ impl<K: Kv> State<K> {
             }
             Step::Equal { revision, at } => moving.equal = Some((revision, at)),
             Step::Unequal => moving.equal = None,
-            Step::Note { topic, text } if text.is_empty() => drop(moving.notes.remove(&topic)),
-            Step::Note { topic, text } => drop(moving.notes.insert(topic, text)),
+            Step::Note { topic, text } => {
+                if text.is_empty() {
+                    moving.notes.remove(&topic);
+                } else {
+                    moving.notes.insert(topic, text);
+                }
+            }
             Step::Order(order) => moving.order = Some(order),
-            Step::Refuse(text) => (moving.order, moving.refusal) = (None, text),
+            Step::Refuse(text) => {
+                moving.order = None;
+                moving.refusal = text;
+            }
             Step::Enter(phase, reason) => moving.enter(phase, revision, &reason),
             Step::Overtaken { compacted } => {
                 let reason = format!(
@@ -238,22 +268,27 @@ impl<K: Kv> State<K> {
                 moving.enter(Phase::Stale, revision, &reason);
             }
             Step::Complete(at, lag) => moving.end_round(at, lag, revision),
-            Step::Fence(is_raised) => {
-                moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised })))
-            }
+            Step::Fence(is_raised) => set_fence(&mut moving, standby, Fence { epoch, is_raised }),
             Step::TakeFence => {
                 moving.fences.retain(|_, fence| !fence.is_raised);
-                moving.fences.extend(standby.map(|id| (id, Fence { epoch, is_raised: true })));
+                set_fence(&mut moving, standby, Fence { epoch, is_raised: true });
             }
             Step::Force { skipped } | Step::ForceStale { skipped } | Step::Revert { skipped, .. } => {
                 if let Err(error) = self.store.bump_revision(skipped) {
                     return Reply::Applied { revision, outcome: Err(error) };
                 }
-                batch.abandoned = Some((Span::ALL, revision));
+                batch.abandoned = Some(AbandonedRange { span: Span::ALL, revision_before: revision });
                 self.compacting = true;
                 moving.lead_by_force(revision);
             }
         }
+
+        self.adopt_move(moving, batch);
+        Reply::Completed
+    }
+
+    /// Stores the next state of the move, with all that follows from a new phase or fence.
+    fn adopt_move(&mut self, mut moving: MoveState, batch: &mut Batch) {
         self.release_way_back(moving.phase);
         let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
         if moving.handovers != self.moving.handovers || has_new_fence {
@@ -263,7 +298,6 @@ impl<K: Kv> State<K> {
         }
         batch.has_new_phase |= moving.epoch != self.moving.epoch || has_new_fence;
         self.store_move(moving);
-        Reply::Completed
     }
 
     /// Gives each lease its full time, because the source renews leases without a record here.
@@ -302,5 +336,12 @@ impl<K: Kv> State<K> {
             self.store.set_meta(META_GRANTS, Some(moving.grants.to_bytes()));
         }
         self.moving = Arc::new(moving);
+    }
+}
+
+/// Records the fence of the standby that has proposed a change, if a standby has.
+fn set_fence(moving: &mut MoveState, standby: Option<u32>, fence: Fence) {
+    if let Some(standby) = standby {
+        moving.fences.insert(standby, fence);
     }
 }

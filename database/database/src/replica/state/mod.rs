@@ -19,6 +19,7 @@ use synod_storage::mvcc::{LeaseId, Store, StoreError};
 
 use self::cluster::Cluster;
 use self::holdings::Holdings;
+pub(super) use self::holdings::PersistedKeys;
 use self::lease_spans::LeaseSpans;
 use super::outcomes::FirstOutcomes;
 use super::{ReplicaConfig, ShardingConfig, Tally};
@@ -57,7 +58,7 @@ pub(super) struct State<K: Kv> {
     pub moving: Arc<MoveState>,
     /// Whether a move has replaced the store since the last chunk of a snapshot.
     pub was_emptied: bool,
-    /// It is not in the store.
+    /// Kept in memory only, so it is empty after a start or a snapshot.
     pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
     pub compacting: bool,
@@ -102,6 +103,7 @@ impl<K: Kv> State<K> {
             leader: None,
             disk: DiskSpace::default(),
         };
+
         state.load()?;
         if state.abandoned()?.iter().any(|(_, at)| *at == state.store.revision()) {
             state.hold_abandoned();
@@ -127,13 +129,16 @@ impl<K: Kv> State<K> {
             if level > Level::NEWEST {
                 return Err(StoreError::Engine(too_new("the store", level)));
             }
-            (self.point, self.cluster.own.level) = (point, level);
+            self.point = point;
+            self.cluster.own.level = level;
         }
         self.outcomes.forget_through(self.point.index);
+
         self.cluster.load(&self.store)?;
         self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
         // The node has a boot number, unless it is just starting.
-        if !(self.config.flaws.snapshot_keeps_users && self.boot > 0) {
+        let keeps_users = self.config.flaws.snapshot_keeps_users && self.boot > 0;
+        if !keeps_users {
             self.auth = AuthState::load(self.store.meta(META_STATE)?)?;
         }
         self.map = decode_stored(self.store.meta(META_SHARDS)?, "shards")?.unwrap_or_default();
@@ -141,6 +146,7 @@ impl<K: Kv> State<K> {
         self.intents = decode_stored(self.store.meta(META_INTENTS)?, "intents")?.unwrap_or_default();
         self.moving = Arc::new(MoveState::load(|name| self.store.meta(name))?);
         self.lease_spans = LeaseSpans::default();
+
         hold_history(&mut self.store)?;
         witness::hold_history(&mut self.store)?;
         self.holdings.load(&self.store, self.point.index)
