@@ -331,11 +331,17 @@ impl Node {
         if needed <= self.truncated {
             return;
         }
+        let last = self.log.last;
+        assert!(needed <= last, "expected to keep a write up to the last one, {last:?}, found {needed:?}");
+
         if self.boot_ticket < needed {
             // The boot number is written again, behind the truncated part. The old copy survives
             // until the new one is durable.
             self.write_boot(fx);
         }
+        let kept = self.boot_ticket;
+        assert!(kept >= needed, "expected the boot number at {needed:?} or later, found it at {kept:?}");
+
         self.truncated = needed;
         fx.forget(needed);
     }

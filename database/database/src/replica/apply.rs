@@ -212,8 +212,13 @@ fn finish_batch<K: Kv>(
     // Replies follow the flush: a client must be able to read the revision in its reply.
     out.replies.extend(batch.replies);
 
-    // Watches end where keys or their history are gone.
     let revision = base.state.store.revision();
+    assert!(
+        revision >= published || batch.has_emptied_store,
+        "expected revision {published} or a later one after a batch, found {revision}"
+    );
+
+    // Watches end where keys or their history are gone.
     let mut outputs = HubOutput::new();
     let mut unblocked = Vec::new();
     if let Some(AbandonedRange { span, revision_before }) = &batch.abandoned {

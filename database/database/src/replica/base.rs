@@ -111,6 +111,7 @@ impl<K: Kv> Base<K> {
     pub fn sweep(&mut self, out: &mut Output<Node>) -> bool {
         let State { store, config, compacting, .. } = &mut self.state;
         let had_tombstones = store.has_range_tombstones();
+        let revision = store.revision();
 
         store.set_tolerance(self.impairment.tolerance);
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
@@ -119,6 +120,8 @@ impl<K: Kv> Base<K> {
         store.set_tolerance(Tolerance::Strict);
         // The watches of a large deletion wait for its history, and learn of a break there.
         store.take_broken_history();
+        let found = store.revision();
+        assert!(found == revision, "expected a sweep to keep the revision {revision}, found {found}");
 
         let steps = if had_tombstones { EXPANSION_STEPS } else { 1 };
         self.persistence.add_sweep_step(changes.saturating_mul(steps));
@@ -142,8 +145,13 @@ impl<K: Kv> Base<K> {
 
     /// Removes some keys of dropped shards. Like the sweep, it waits for the engine now and then.
     pub fn clear(&mut self, out: &mut Output<Node>) -> Sweep {
+        assert!(!self.impairment.has_holes, "expected to clear a store without holes, found some");
+
         let State { store, config, holdings, .. } = &mut self.state;
+        let revision = store.revision();
         let sweep = self.impairment.upkeep(holdings.clear_step(store, config.compact_step_changes));
+        let found = store.revision();
+        assert!(found == revision, "expected clearing to keep the revision {revision}, found {found}");
         self.persistence.add_sweep_step(config.compact_step_changes);
         if self.persistence.is_due_after_sweep(config) {
             self.begin_persist(out);
@@ -191,6 +199,15 @@ impl<K: Kv> Base<K> {
     }
 
     fn report_persisted(&mut self, Persisted { point, held }: Persisted, out: &mut Output<Node>) {
+        // The node drops its log up to this entry.
+        let found = point.index;
+        let durable = self.state.holdings.persisted.index;
+        let applied = self.state.point.index;
+        assert!(
+            (durable..=applied).contains(&found) || self.state.config.flaws.apply_again_after_restart,
+            "expected a durable entry from {durable} up to the applied {applied}, found {found}"
+        );
+
         let State { map, holdings, outcomes, .. } = &mut self.state;
         outcomes.forget_through(point.index);
         let before = std::mem::replace(&mut holdings.persisted, PersistedKeys { index: point.index, held });

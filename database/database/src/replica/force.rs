@@ -222,6 +222,8 @@ pub(super) fn writes<K: Kv>(
         indexed.map(|(payload, index)| Entry { term, index: Index(index), payload }).collect();
 
     let last = entries[1].id();
+    let applied = state.point.index;
+    assert!(last.index > applied, "expected the forced entries after {applied}, found them up to {last:?}");
     writes.extend([raft::Write::Vote { term, vote: None }, raft::Write::Append(entries)]);
     (writes.into_iter().map(Write::Raft).collect(), last)
 }

@@ -713,7 +713,10 @@ fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Toleran
     apply(base, sharding, base.state.boot, first, out);
     base.state.store.set_tolerance(Tolerance::Strict);
 
-    let is_refused = tolerance == Tolerance::Refusing && base.state.point.index >= entry;
+    let applied = base.state.point.index;
+    assert!(applied <= entry, "expected {tolerance:?} to count only for {entry}, found {applied} applied");
+
+    let is_refused = tolerance == Tolerance::Refusing && applied == entry;
     if is_first_time && (is_refused || base.impairment.given_up > given_up) {
         // The replies leave after this job. A replay could not find this outcome in the log.
         base.persist(out);

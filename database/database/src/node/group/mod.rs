@@ -106,6 +106,9 @@ impl Group {
 
     /// Ends the recovery, and continues with this boot number.
     pub fn finish_recovery(&mut self, cx: &Context<'_>, boot: u64, fx: &mut Fx<'_, '_>) {
+        let former = self.consensus.boot;
+        assert!(boot > former, "expected a boot number above {former} after a recovery, found {boot}");
+
         self.recovery.finish();
         self.consensus.boot = boot;
         fx.work(Job::Apply { boot, entries: Vec::new() });

@@ -167,6 +167,7 @@ impl Copies {
             return;
         };
 
+        let revision = state.store.revision();
         let next = match state.store.import_page(&span, &cursor, &page) {
             // The page is asked for again after the repair.
             Err(error) if error.is_damage() => {
@@ -180,6 +181,8 @@ impl Copies {
             }
             next => expect_engine(next),
         };
+        let found = state.store.revision();
+        assert!(found == revision, "expected a copied page to keep the revision {revision}, found {found}");
 
         copy.failed.clear();
         if next.complete_up_to() >= Some(until) {

@@ -382,8 +382,12 @@ impl<K: Kv> State<K> {
     /// Begins a range anew without keys.
     fn abandon(&mut self, span: &Span) {
         self.holdings.abandon(&mut self.store, span);
+
+        let before = self.store.revision();
         // A watch that has seen all revisions so far continues at the next one, which must be compacted.
         expect_engine(self.store.bump_revision(2));
+        let compacted = self.store.compacted();
+        assert!(compacted > before + 1, "expected a compaction beyond {before} + 1, found {compacted}");
         self.compacting = true;
 
         let mut abandoned = expect_engine(self.abandoned());

@@ -79,6 +79,9 @@ impl Holdings {
     pub fn follow_map<K: Kv>(&mut self, store: &mut Store<K>, map: &ShardMap, me: NodeId) {
         let own = || map.iter().filter(|(_, shard)| shard.names(me)).map(|(span, _)| span);
         let held: SpanSet = own().filter(|span| self.held.covers(span)).collect();
+        let gained = held.without(&self.held);
+        assert!(gained.spans().is_empty(), "expected to gain keys only by a copy, found {gained:?}");
+
         self.add_partial(&self.held.without(&held), store.revision());
         self.set_held(store, held);
         self.drop_partial(store, &SpanSet::all().without(&own().collect()));
@@ -124,6 +127,10 @@ impl Holdings {
 
     /// Holds a span of which the store has nothing, as one without keys and history.
     pub fn hold_empty<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) -> Result<(), StoreError> {
+        let held = self.held.within(span);
+        assert!(held.spans().is_empty(), "expected no held keys in {span:?}, found {held:?}");
+        assert!(!self.is_dropped(span), "expected {span:?} to be cleared, found dropped keys in it");
+
         let cursor = CopyCursor::new(store.compacted());
         store.import_page(span, &cursor, &CopyPage::empty(span, &cursor, store.revision()))?;
         self.set_held(store, self.held.with(&SpanSet::from_iter([span.clone()])));

@@ -94,6 +94,9 @@ impl<K: Kv> State<K> {
 
     /// Gives up all keys and leases, for a new copy whose history begins at `compacted`.
     fn empty_store(&mut self, compacted: Revision, batch: &mut Batch) {
+        let least = self.store.compacted();
+        assert!(compacted >= least, "expected a copy compacted at {least} or later, found {compacted}");
+
         for (id, ..) in expect_engine(self.store.present_leases()) {
             batch.applied.leases.push((id, None));
         }
