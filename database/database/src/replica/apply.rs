@@ -8,6 +8,7 @@ use synod_storage::mvcc::{Operation, Revision};
 
 use super::base::{Base, reply_to_watches};
 use super::batch::{AbandonedRange, Batch, RevisionEvents};
+use super::savepoint::Savepoint;
 use super::sharding::Sharding;
 use super::state::{Damaged, State};
 use crate::Level;
@@ -110,7 +111,7 @@ fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
 }
 
-/// Returns the entry if it needs damaged data. Then nothing has changed.
+/// Returns the entry if it needs damaged data. It has been taken back then.
 fn apply_entry<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
@@ -126,6 +127,7 @@ fn apply_entry<K: Kv>(
         last.next()
     );
 
+    let savepoint = Savepoint::take(state, batch);
     base.persistence.entries += 1;
     state.point.index = index;
     state.point.term = term;
@@ -136,14 +138,8 @@ fn apply_entry<K: Kv>(
             state.cluster.members_changed += 1;
         }
         Payload::Command(bytes) => {
-            let answered = batch.applied.sequences.len();
-            let level = state.cluster.own.level;
             if apply_command(base, sharding, index, &bytes, batch).is_err() {
-                let state = &mut base.state;
-                state.point.index = last;
-                state.point.term = last_term;
-                state.cluster.own.level = level;
-                batch.applied.sequences.truncate(answered);
+                savepoint.roll_back(base, batch);
                 return Err(Entry { term, index, payload: Payload::Command(bytes) });
             }
         }

@@ -13,6 +13,7 @@
 // - `persistence`, `pace` and `reports`: what is durable, and how far the peers have come;
 // - `impairment`: the work that waits because the store is damaged;
 // - `base`: these with the watches, which all further parts work on;
+// - `savepoint`: what is taken back when an entry meets damage;
 // - `sharding`: the work in a divided keyspace;
 // - `apply` and `snapshots`: the two ways in which the state advances;
 // - `replacement` and `repairs`: the repair of the store from other members.
@@ -31,6 +32,7 @@ mod replacement;
 mod replay;
 mod reports;
 mod restore;
+mod savepoint;
 mod sharding;
 mod snapshots;
 mod state;

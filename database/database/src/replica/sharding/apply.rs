@@ -109,6 +109,7 @@ impl Sharding {
             return Ok(());
         }
 
+        // This entry settles the proposal. If it meets damage, it does so after the repair.
         if let Some(sequence) = own {
             batch.applied.sequences.push(sequence);
             self.reads.end_decision(sequence);
