@@ -21,16 +21,29 @@
 //!
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+// This file asks the questions. Its parts:
+// - `others`: the members that can help, and those that have the same keys;
+// - `in_vain` and `retries`: what the members have said, and when they are asked again;
+// - `without_data`: rules 3 to 5;
+// - `sound_copy`: rule 6.
+mod in_vain;
+mod others;
+mod retries;
+mod sound_copy;
+mod without_data;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
-use synod_raft::{Configuration, Entry, Index};
+use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Damage, FirstOutcome, Operation, RepairAnswer, RepairStep, Revision, Tolerance};
+use synod_storage::mvcc::{Damage, FirstOutcome, RepairAnswer, RepairStep, Revision, Tolerance};
 
+use self::in_vain::{InVain, Responses};
+use self::others::{is_last_copy, peers};
+use self::retries::Retries;
+use self::sound_copy::SoundCopy;
 use super::apply::apply;
 use super::base::Base;
 use super::offers;
@@ -38,12 +51,11 @@ use super::replacement::Replacement;
 use super::sharding::Sharding;
 use super::snapshots::Snapshots;
 use super::state::{State, expect_engine, unless_damaged};
-use crate::change::Envelope;
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
 use crate::outside_copy::{Offer, Receipt};
 use crate::repair_message::{Repair, Response, Standing, name_of};
-use crate::shard_map::{Report, Shard, ShardMap, SpanSet};
+use crate::shard_map::SpanSet;
 
 /// How often the engine is asked whether it has examined its tables, and a member that is behind
 /// whether it has caught up.
@@ -52,18 +64,6 @@ const POLL: Duration = Duration::from_millis(20);
 const LATER_MAX: Duration = Duration::from_secs(2);
 /// The time for an answer. It doubles with the pause, in case the link or the member is only slow.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-/// The first pause after all members were asked in vain, and the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Watches wait for history until the pause has grown to this. Until then the repair may only be
-/// waiting for other work, such as a large deletion.
-const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
-/// How long all members must have refused held history before it is given up. A member that seems
-/// sound may have found its damage only by the question, and the error of a damaged one may pass.
-const SOUND_REFUSAL_MIN: Duration = Duration::from_secs(1);
-const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
-/// The longest pause while entries wait.
-const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The damage of a replica's store, and the progress of its repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,51 +113,32 @@ struct Questions {
     asked: Option<Asked>,
     /// The member that has helped last is asked first.
     helper: NodeId,
-    /// When the postponed questions are asked again, once nothing else is left to do.
-    retry_at: Option<Mono>,
-    pause: Duration,
-    /// When the first of the rounds has ended that have made the pause grow.
-    pause_grows_since: Mono,
-    /// What the members have said about the questions that were postponed since the last retry.
-    refusals: Vec<(NodeId, Option<Standing>)>,
+    in_vain: InVain,
+    retries: Retries,
+    sound_copy: SoundCopy,
     /// Whether the last round has left only damage that ends after the member's own sweep.
     awaits_sweep: bool,
     /// See [`Standing::stuck_at`].
     stuck_at: Index,
-    /// A sound member that has compacted what the waiting entry needs.
-    sound_peer: Option<NodeId>,
-    /// How often one has been chosen.
-    rounds: usize,
     /// Whether another step is due at once.
     has_work: bool,
-    /// What the node was told last.
+    /// Whether the node was last told that the store is damaged.
     is_reported: bool,
+    /// When the node will give the replica a job for the next step.
     tick_at: Option<Mono>,
-    /// The waiting entry at which the last round has shown that the others can do without this
-    /// member's directory, and that it is its turn.
-    may_recover_at: Option<Index>,
-    /// The first of the successive rounds that have suggested so.
-    seems_spare: Option<SeemsSpare>,
-    /// Since when every member has refused a question about held history, by the question's name.
-    /// A refusal says nothing about another question, not even about the rest of the same hole.
-    refused_since: BTreeMap<u64, Mono>,
-    /// Whether a question has gone to other members in vain, since the last news or help. Unlike
-    /// `refusals`, it lasts through a retry.
-    has_asked_in_vain: bool,
+    totals: Totals,
+}
+
+/// The figures of a [`DamageReport`] that count since the start, and so outlast the damage.
+#[derive(Clone, Copy, Default)]
+struct Totals {
     history_given_up_below: Option<Revision>,
     refused: u64,
     restored: u64,
     fetched_bytes: u64,
 }
 
-#[derive(Clone, Copy)]
-struct SeemsSpare {
-    /// The entry that waited.
-    entry: Index,
-    /// The replica's time.
-    since: Duration,
-}
-
+/// The open question.
 struct Asked {
     question: Bytes,
     since: Mono,
@@ -165,8 +146,7 @@ struct Asked {
     awaited: Option<NodeId>,
     /// The time until which nothing else is done.
     waits_until: Mono,
-    /// The responses that have not helped. `None` stands for silence.
-    responses: BTreeMap<NodeId, Option<Response>>,
+    responses: Responses,
 }
 
 impl<K: Kv> Default for Repairs<K> {
@@ -187,13 +167,15 @@ impl<K: Kv> Repairs<K> {
         let damage = state.store.damage();
         let is_last_copy = is_last_copy(base);
         let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
-        let seems_spare = questions.seems_spare.is_some_and(|spare| Some(spare.entry) == stalled_at);
-        let has_sound_copy = replacement.is_fetching() || questions.sound_peer.is_some() || seems_spare;
+
+        let has_sound_copy = replacement.is_fetching() || questions.sound_copy.is_in_sight(stalled_at);
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = state.map.is_divided() || replacement.is_futile();
+        let may_recover = stalled_at.is_some() && questions.sound_copy.may_recover_at == stalled_at;
         // The sweep does not come while the history is held, and that was asked for.
-        let is_held_in_vain = damage.awaits_hold && questions.has_asked_in_vain;
+        let is_held_in_vain = damage.awaits_hold && questions.in_vain.has_asked();
         let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
+
         DamageReport {
             is_unrepaired: is_given_up && (is_last_copy || !ends_by_sweep),
             damage,
@@ -204,12 +186,12 @@ impl<K: Kv> Repairs<K> {
             is_outcome_unknown: stalled_at.is_some_and(|at| state.first_outcome(at) != FirstOutcome::None),
             is_being_replaced: replacement.is_fetching(),
             replaced: replacement.successes,
-            must_recover: cannot_replace && stalled_at.is_some() && questions.may_recover_at == stalled_at,
-            refused: questions.refused,
+            must_recover: cannot_replace && may_recover,
+            refused: questions.totals.refused,
             last_given_up: impairment.last_given_up.clone(),
-            history_given_up_below: questions.history_given_up_below,
-            restored: questions.restored,
-            fetched_bytes: questions.fetched_bytes,
+            history_given_up_below: questions.totals.history_given_up_below,
+            restored: questions.totals.restored,
+            fetched_bytes: questions.totals.fetched_bytes,
         }
     }
 
@@ -250,9 +232,8 @@ impl<K: Kv> Repairs<K> {
             // The store may still end some damage by itself.
             receipt.is_examining |= self.questions.has_work;
         } else {
-            self.questions.restored += base.state.store.take_restored();
-            self.questions.pause = Duration::ZERO;
-            self.questions.retry_at = None;
+            self.questions.totals.restored += base.state.store.take_restored();
+            self.questions.retries.reset();
         }
         Ok(receipt)
     }
@@ -267,7 +248,7 @@ impl<K: Kv> Repairs<K> {
         snapshots: &mut Snapshots<K>,
         out: &mut Output<Node>,
     ) -> bool {
-        if let Some(peer) = self.questions.sound_peer.take() {
+        if let Some(peer) = self.questions.sound_copy.peer.take() {
             self.replacement.begin(now, peer, base.state.point.index);
         }
         let replaced = self.replacement.successes;
@@ -277,6 +258,7 @@ impl<K: Kv> Repairs<K> {
             self.questions.asked = None;
             self.questions.begin(base, out);
         }
+
         let has_work = self.questions.step(now, fetch_at, base, sharding, out);
         if !self.questions.is_reported {
             self.replacement.failures = 0;
@@ -300,15 +282,14 @@ impl Questions {
             return;
         };
 
-        self.fetched_bytes += answer.len() as u64;
+        self.totals.fetched_bytes += answer.len() as u64;
         let has_helped = unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true);
         if has_helped {
             self.asked = None;
             self.helper = from;
-            self.pause = Duration::ZERO;
-            self.refused_since.clear();
-            self.has_asked_in_vain = false;
-            self.restored += state.store.take_restored();
+            self.retries.pause = Duration::ZERO;
+            self.in_vain.note_help();
+            self.totals.restored += state.store.take_restored();
             // The rest of the damage may wait for the sweep.
             base.impairment.pauses_upkeep = false;
             // The memory of the engine is bounded by the applied entries alone.
@@ -357,26 +338,23 @@ impl Questions {
         if !is_news && !is_impaired && !self.is_reported && !base.state.store.is_damaged() {
             return false;
         }
+
         if is_news {
             self.begin(base, out);
         }
-        let State { store, holdings, map, .. } = &mut base.state;
-        let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
-        if map.is_divided() && may_copy && store.damage().has_gaps {
-            // Only keys that are complete up to the store's revision can be asked for.
-            holdings.drop_partial(store, &SpanSet::all());
-            sharding.copies.abandon(&Span::ALL);
-            expect_engine(store.flush());
-        }
+        drop_copies_with_gaps(base, sharding, is_news);
 
-        self.tick_at.take_if(|at| *at <= now);
-        let is_ticking = self.tick_at.is_some();
-        let wake_at = self.advance(now, base, sharding, out).into_iter().chain(fetch_at).min();
+        // A tick that is due has been used up.
+        self.tick_at = self.tick_at.filter(|at| now < *at);
+        let next_step_at = self.advance(now, base, sharding, out);
+        let wake_at = next_step_at.into_iter().chain(fetch_at).min();
         record_lost_keys(base, out);
+
         let damage = base.state.store.damage();
         // A hold does not keep the history that the repair has given up.
         base.state.compacting |= damage.has_compacted_gap && base.state.store.is_sweep_due();
         base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
+
         let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
         let has_ended = self.is_reported && !is_damaged;
         if has_ended && base.state.point.configuration.members().count() == 1 {
@@ -386,42 +364,57 @@ impl Questions {
             base.begin_persist(out);
         }
         if !is_damaged {
-            base.impairment.tolerance = Tolerance::Strict;
-            base.impairment.is_lost = false;
-            base.impairment.members = None;
-            *self = Questions {
-                history_given_up_below: self.history_given_up_below,
-                refused: self.refused,
-                restored: self.restored,
-                fetched_bytes: self.fetched_bytes,
-                stuck_at: self.stuck_at,
-                is_reported: self.is_reported,
-                ..Questions::default()
-            };
+            self.end(base);
         }
-        let tick_at = wake_at.filter(|at| !is_ticking || self.tick_at.is_none_or(|tick| *at < tick));
-        if self.is_reported != is_damaged || tick_at.is_some() {
-            self.is_reported = is_damaged;
-            self.tick_at = tick_at.or(self.tick_at);
-            out.done(Done::Damage { is_damaged, tick_in: tick_at.map(|at| at.since(now)) });
-        }
+
+        self.tell_node(now, is_damaged, wake_at, out);
         self.has_work || base.may_sweep() || (is_impaired && base.may_catch_up())
+    }
+
+    /// Tells the node of a change of the damage, and asks for a tick unless an earlier one is due.
+    fn tell_node(&mut self, now: Mono, is_damaged: bool, wake_at: Option<Mono>, out: &mut Output<Node>) {
+        let new_tick = wake_at.filter(|at| self.tick_at.is_none_or(|tick| *at < tick));
+        if self.is_reported != is_damaged || new_tick.is_some() {
+            self.is_reported = is_damaged;
+            self.tick_at = new_tick.or(self.tick_at);
+            out.done(Done::Damage { is_damaged, tick_in: new_tick.map(|at| at.since(now)) });
+        }
     }
 
     /// Follows the news of damage.
     fn begin<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
-        self.retry_at = None;
         base.impairment.tolerance = Tolerance::Strict;
         base.impairment.is_lost = false;
-        self.refusals.clear();
-        self.may_recover_at = None;
-        self.seems_spare = None;
-        self.refused_since.clear();
-        self.has_asked_in_vain = false;
+        self.retries.at = None;
+        self.in_vain = InVain::default();
+        self.sound_copy.forget_proof();
         // The record of the damage has to survive a crash.
         if base.state.store.is_damaged() {
             base.begin_persist(out);
         }
+    }
+
+    /// Forgets all about damage that is over.
+    fn end<K: Kv>(&mut self, base: &mut Base<K>) {
+        base.impairment.tolerance = Tolerance::Strict;
+        base.impairment.is_lost = false;
+        base.impairment.members = None;
+        *self = Questions {
+            totals: self.totals,
+            stuck_at: self.stuck_at,
+            is_reported: self.is_reported,
+            ..Questions::default()
+        };
+    }
+
+    /// Makes the store ask its postponed questions again.
+    fn begin_round<K: Kv>(&mut self, base: &mut Base<K>) {
+        // With shards, the keys that this member needs may have changed.
+        let has_peers = peers(base).next().is_some();
+        base.state.store.retry_repairs(has_peers);
+        self.retries.at = None;
+        self.in_vain.begin_round();
+        self.sound_copy.may_recover_at = None;
     }
 
     /// Returns the time of the next step, unless a message or an idle moment brings it.
@@ -441,13 +434,9 @@ impl Questions {
         {
             return Some(asked.waits_until);
         }
-        let is_stalled = base.impairment.stalled.is_some();
-        if self.retry_at.take_if(|at| *at <= now).is_some() {
-            // With shards, the keys that this member needs may have changed.
-            let has_peers = peers(base).next().is_some();
-            base.state.store.retry_repairs(has_peers);
-            self.refusals.clear();
-            self.may_recover_at = None;
+
+        if self.retries.at.is_some_and(|at| at <= now) {
+            self.begin_round(base);
         }
         let State { store, holdings, .. } = &mut base.state;
         match unless_damaged(store.repair_step(holdings.held().spans())) {
@@ -458,7 +447,7 @@ impl Questions {
                         since: now,
                         awaited: None,
                         waits_until: now,
-                        responses: BTreeMap::new(),
+                        responses: Responses::new(),
                     });
                     resume(base, sharding, Tolerance::Strict, out);
                 }
@@ -468,7 +457,7 @@ impl Questions {
                 resume(base, sharding, Tolerance::Strict, out);
                 base.impairment.stalled.as_ref().map(|_| now + POLL)
             }
-            Ok(RepairStep::Idle) => Some(self.go_on_without(now, is_stalled, base, sharding, out)),
+            Ok(RepairStep::Idle) => Some(self.go_on_without(now, base, sharding, out)),
             Ok(_) | Err(_) => {
                 self.asked = None;
                 self.has_work = true;
@@ -477,224 +466,67 @@ impl Questions {
         }
     }
 
+    /// Sends the open question to the next member, or postpones it if none is left. Returns the
+    /// time until which a response is awaited.
     fn ask_next<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, out: &mut Output<Node>) -> Option<Mono> {
         let asked = self.asked.as_mut()?;
         if let Some(silent) = asked.awaited.take() {
             asked.responses.insert(silent, None);
         }
+
         let untried = peers(base).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
             asked.awaited = Some(to);
-            asked.waits_until = now + ANSWER_TIME + self.pause;
+            asked.waits_until = now + ANSWER_TIME + self.retries.pause;
             let message = RepairMessage(Repair::Question(asked.question.clone()));
             out.done(Done::RepairMessage { to, message });
             return Some(asked.waits_until);
         }
-        let responses = asked.responses.len();
-        if now.since(asked.since) < LATER_MAX {
-            asked.responses.retain(|_, response| *response != Some(Response::Later));
-        }
-        if asked.responses.len() < responses {
+
+        // Members that are behind are asked again for a while.
+        let is_later = |response: &Option<Response>| *response == Some(Response::Later);
+        if now.since(asked.since) < LATER_MAX && asked.responses.values().any(is_later) {
+            asked.responses.retain(|_, response| !is_later(response));
             asked.waits_until = now + POLL;
             return Some(asked.waits_until);
         }
-        let name = name_of(&asked.question);
-        let responses = std::mem::take(&mut asked.responses);
-        self.has_asked_in_vain |= !responses.is_empty();
-        let mut is_refused = false;
-        if base.state.store.asks_for_held_history() {
-            is_refused = self.count_refusal(now, name, &responses);
-        }
-        for (peer, response) in responses {
-            let standing =
-                if let Some(Response::Lacking(standing)) = response { Some(standing) } else { None };
-            if !self.refusals.contains(&(peer, standing)) {
-                self.refusals.push((peer, standing));
-            }
-        }
-        if is_refused {
-            let given_up = unless_damaged(base.state.store.postpone_refused_repair());
-            if let Ok(Some(revision)) = given_up {
-                self.history_given_up_below = Some(revision);
-                // The next hole has its own time, which a long pause would only stretch.
-                self.pause = Duration::ZERO;
-                self.retry_at = None;
-            }
-        } else {
-            base.state.store.postpone_repair();
-        }
-        self.asked = None;
+
+        let asked = self.asked.take()?;
+        self.postpone(now, base, &asked);
         self.has_work = true;
         None
     }
 
-    /// Notes the `responses` to a question about held history. Returns whether all members have
-    /// refused it for so long that the history may be given up.
-    fn count_refusal(
-        &mut self,
-        now: Mono,
-        name: u64,
-        responses: &BTreeMap<NodeId, Option<Response>>,
-    ) -> bool {
-        let mut needed = Duration::ZERO;
-        for response in responses.values() {
-            let Some(Response::Lacking(standing)) = response else {
-                self.refused_since.remove(&name);
-                return false;
-            };
-            needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
+    /// Lets the store go on to its other damage, after all members have been `asked` in vain.
+    fn postpone<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, asked: &Asked) {
+        let store = &mut base.state.store;
+        self.in_vain.note(&asked.responses);
+        let mut may_give_up = false;
+        if store.asks_for_held_history() {
+            may_give_up = self.in_vain.note_held_history(now, name_of(&asked.question), &asked.responses);
         }
-        let since = *self.refused_since.entry(name).or_insert(now);
-        now.since(since) >= needed
-    }
-
-    /// Whether an entry may go on without the previous value, which its event then lacks. A member
-    /// that is only cut off waits, and with shards any silent member may be the one that has it.
-    fn has_heard_enough<K: Kv>(&self, base: &Base<K>) -> bool {
-        let is_only_voter = !peers(base).any(|peer| members(base).voters.contains(&peer));
-        let has_answer = is_only_voter || self.refusals.iter().any(|(_, standing)| standing.is_some());
-        self.all_say(|_, _| true) || (has_answer && !base.state.map.is_divided())
-    }
-
-    /// Whether no member was silent, and all answers fit.
-    fn all_say(&self, fits: impl Fn(NodeId, Standing) -> bool) -> bool {
-        self.refusals.iter().all(|(peer, standing)| standing.is_some_and(|it| fits(*peer, it)))
-    }
-
-    /// Does what can be done without the data that nobody has supplied. Returns the time of the
-    /// retry.
-    fn go_on_without<K: Kv>(
-        &mut self,
-        now: Mono,
-        is_stalled: bool,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
-        out: &mut Output<Node>,
-    ) -> Mono {
-        let is_last_copy = is_last_copy(base) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
-        let tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
-        let damage = base.state.store.damage();
-        self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && self.refusals.is_empty());
-        let is_new_round = self.retry_at.is_none();
-        if is_new_round {
-            self.lengthen_pause(now);
-        }
-        let entry = base.state.point.index.next();
-        // A member that is ahead may have compacted it, and then this one is about to.
-        let is_lacking = self.all_say(|_, peer| peer.applied < entry);
-        let is_lost = is_lacking && (is_last_copy || self.pause >= LOST_AT_PAUSE);
-        base.impairment.tolerance = tolerance;
-        base.impairment.is_lost = is_lost;
-        let first = base.impairment.stalled.iter().flatten().next();
-        let appliers = first.map(|entry| other_appliers(base, entry));
-        let is_only_applier = is_last_copy || appliers.as_ref().is_some_and(Vec::is_empty);
-        // After a forced start or a removal, the members that applied the entry cannot be asked.
-        let is_left_alone = !is_only_applier && is_stalled && peers(base).next().is_none();
-        if is_left_alone {
-            base.state.outcomes.expect_repeats_through(entry);
-        }
-        let is_last_copy = is_only_applier || is_left_alone;
-        if is_new_round || is_stalled {
-            let for_entry = if is_last_copy {
-                Tolerance::LastCopy
-            } else if self.has_heard_enough(base) {
-                tolerance
-            } else {
-                Tolerance::Strict
-            };
-            let paused_upkeep = base.impairment.pauses_upkeep;
-            let paused_watches = base.impairment.pauses_watches;
-            resume(base, sharding, for_entry, out);
-            if !is_new_round && base.state.point.index < entry {
-                // Nothing has changed, so that work would meet the same damage in every idle step.
-                base.impairment.pauses_upkeep |= paused_upkeep;
-                base.impairment.pauses_watches |= paused_watches;
-            }
-        }
-        let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry;
-        if is_stuck && expect_engine(base.state.store.review_damage()) {
-            // The entry has met other damage, which may be repaired.
-            self.begin(base, out);
-        } else if is_stuck {
-            let has_heard_all = !self.refusals.is_empty() && self.all_say(|_, _| true);
-            let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
-            let store = &base.state.store;
-            let is_final =
-                has_heard_all && is_first_time && !store.damage().has_gaps && !store.may_regain_values();
-            // A member that was removed since is not asked, and may have applied the entry.
-            let was_asked = |id: &NodeId| self.refusals.iter().any(|it| it.0 == *id);
-            let are_all_stuck = appliers.iter().flatten().all(was_asked)
-                && self.all_say(|id, peer| {
-                    peer.stuck_at == entry || appliers.as_ref().is_some_and(|it| !it.contains(&id))
-                });
-            // The others must get past the former entry before they no longer see it here.
-            if is_final && self.all_say(|_, peer| peer.applied >= self.stuck_at) {
-                self.stuck_at = entry;
-            }
-            let is_refused =
-                (is_last_copy && is_first_time) || (is_final && are_all_stuck && self.stuck_at == entry);
-            if is_new_round {
-                self.look_for_sound_copy(base, entry);
-            }
-            if is_refused {
-                resume(base, sharding, Tolerance::Refusing, out);
-                self.refused += u64::from(base.state.point.index >= entry);
-            }
-        }
-        let is_stalled = base.impairment.stalled.is_some();
-        self.has_work =
-            is_stalled && (base.state.point.index >= entry || base.impairment.tolerance == Tolerance::Strict);
-        let due = now + if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
-        *self.retry_at.insert(self.retry_at.map_or(due, |at| at.min(due)))
-    }
-
-    /// Doubles the pause after a round, but no faster than the time passes. Further damage and
-    /// waiting entries bring rounds early, and a long pause makes the history count as lost.
-    fn lengthen_pause(&mut self, now: Mono) {
-        if self.pause.is_zero() {
-            self.pause_grows_since = now;
-        }
-        let passed = now.since(self.pause_grows_since);
-        self.pause = (self.pause * 2).min(passed + PAUSE_MIN).clamp(PAUSE_MIN, PAUSE_MAX);
-    }
-
-    /// Decides how to get past an `entry` with the data of members that have applied it.
-    fn look_for_sound_copy<K: Kv>(&mut self, base: &Base<K>, entry: Index) {
-        let is_past = |peer: &Standing| peer.is_sound && peer.applied >= entry;
-        if base.state.has_damage_flaw(DamageFlaw::NeedsAllOthersSound) && !self.all_say(|_, it| is_past(&it))
-        {
+        if !may_give_up {
+            store.postpone_repair();
             return;
         }
-        let past = self.refusals.iter().filter(|(_, standing)| standing.as_ref().is_some_and(is_past));
-        let past = Vec::from_iter(past.map(|(peer, _)| *peer));
-        if !base.state.map.is_divided() && !past.is_empty() {
-            // Each round asks another member, in case the link to one is too slow.
-            self.rounds += 1;
-            self.sound_peer = Some(past[self.rounds % past.len()]);
+
+        if let Ok(Some(revision)) = unless_damaged(store.postpone_refused_repair()) {
+            self.totals.history_given_up_below = Some(revision);
+            // The next hole has its own time, which a long pause would only stretch.
+            self.retries.reset();
         }
-        let me = base.state.config.me;
-        let waits_for_me = |id: NodeId, peer: &Standing| id > me && !peer.is_sound;
-        let is_my_turn = self.all_say(|id, peer| is_past(&peer) || waits_for_me(id, &peer));
-        self.may_recover_at = None;
-        if past.is_empty() || !is_my_turn || !has_other_copies(base, &past) {
-            self.seems_spare = None;
-            return;
-        }
-        if !base.state.map.is_divided() {
-            self.may_recover_at = Some(entry);
-            return;
-        }
-        // A peer may have found its own damage only by this question, and its last report may be
-        // from before the loss of its disk. So only a later round and later reports are a proof.
-        let Some(spare) = self.seems_spare.filter(|spare| spare.entry == entry) else {
-            self.seems_spare = Some(SeemsSpare { entry, since: base.state.now });
-            return;
-        };
-        let mut confirmed = past;
-        confirmed.retain(|peer| base.reports.has_reported_after(*peer, spare.since));
-        if has_other_copies(base, &confirmed) {
-            self.may_recover_at = Some(entry);
-        }
+    }
+}
+
+/// Gives up the unfinished copies of shards while the store has gaps. Only keys that are complete
+/// up to the store's revision can be asked for.
+fn drop_copies_with_gaps<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, is_news: bool) {
+    let State { store, holdings, map, .. } = &mut base.state;
+    let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
+    if map.is_divided() && may_copy && store.damage().has_gaps {
+        holdings.drop_partial(store, &SpanSet::all());
+        sharding.copies.abandon(&Span::ALL);
+        expect_engine(store.flush());
     }
 }
 
@@ -735,69 +567,4 @@ fn record_lost_keys<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
         base.persist(out);
         base.state.outcomes.set_lost_keys(lost_keys);
     }
-}
-
-/// The members that can help. A replica that waits at an entry has not applied the later changes.
-fn members<K: Kv>(Base { state, impairment, .. }: &Base<K>) -> &Configuration {
-    match &impairment.members {
-        Some(committed) if impairment.stalled.is_some() => committed,
-        _ => &state.point.configuration,
-    }
-}
-
-fn peers<K: Kv>(base: &Base<K>) -> impl Iterator<Item = NodeId> {
-    members(base).members().filter(|member| *member != base.state.config.me)
-}
-
-/// Whether no other member has any of this one's keys, or will apply its entries to them.
-fn is_last_copy<K: Kv>(base: &Base<K>) -> bool {
-    let State { map, config, point, .. } = &base.state;
-    let others = || point.configuration.members().filter(|id| *id != config.me);
-    let is_shared = |shard: &Shard| shard.names(config.me) && others().any(|id| shard.names(id));
-    others().next().is_none() || (map.is_divided() && !map.shards.iter().any(is_shared))
-}
-
-/// The other members that may have applied an entry to their keys, or will.
-fn other_appliers<K: Kv>(Base { state, reports, .. }: &Base<K>, entry: &Entry) -> Vec<NodeId> {
-    let others = state.point.configuration.members().filter(|id| *id != state.config.me);
-    let Some(ranks) = shards_of(&state.map, entry) else { return others.collect() };
-    // A member that only copies the shard may be waiting for the end of this very damage.
-    let has_passed_without = |id, rank| {
-        let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
-        reports.of(id).is_some_and(|report| report.applied >= entry.index && lacks_shard(report))
-    };
-    let may_apply = |id: NodeId, rank: usize| {
-        let shard = &state.map.shards[rank];
-        shard.replicas.contains(&id) || (shard.target.contains(&id) && !has_passed_without(id, rank))
-    };
-    others.filter(|id| ranks.clone().any(|rank| may_apply(*id, rank))).collect()
-}
-
-/// The ranks of the shards of a deletion, or of an operation on single keys of one shard. `None`
-/// for any other entry, and in a whole keyspace.
-fn shards_of(map: &ShardMap, entry: &Entry) -> Option<Range<usize>> {
-    if !map.is_divided() {
-        return None;
-    }
-    let envelope = Envelope::of(entry)?;
-    let operation = envelope.change.operation()?;
-    match operation {
-        Operation::Delete(delete) => Some(map.ranks(&delete.range.span())).filter(|ranks| !ranks.is_empty()),
-        _ => map.only_rank(operation).map(|rank| rank..rank + 1),
-    }
-}
-
-/// Whether the `sound` members hold all of this one's keys, and the others can elect a leader.
-fn has_other_copies<K: Kv>(base: &Base<K>, sound: &[NodeId]) -> bool {
-    let Base { state, reports, .. } = base;
-    let voters = &members(base).voters;
-    if peers(base).filter(|peer| voters.contains(peer)).count() * 2 <= voters.len() {
-        return false;
-    }
-
-    let holds = |peer, span: &Span| {
-        reports.is_in_touch(state, peer) && reports.of(peer).is_some_and(|report| report.held.covers(span))
-    };
-    let mut own = state.map.iter().filter(|(span, _)| state.holdings.held().covers(span));
-    !state.map.is_divided() || own.all(|(span, _)| sound.iter().any(|peer| holds(*peer, &span)))
 }

@@ -1,0 +1,128 @@
+//! What is remembered of the questions that no member could answer.
+//!
+//! A *round* asks each question about the damage once. Three decisions rest on the questions that
+//! were asked in vain, and each needs its own record, because they end at different times:
+//!
+//! | record | it decides | a new round | an answer that helps | news of damage |
+//! |---|---|---|---|---|
+//! | the [`Round`] | what is done without the data | ends it | keeps it | ends it |
+//! | `refused_since` | when held history is given up | keeps it | ends it | ends it |
+//! | `has_asked` | whether held history is reported as lost | keeps it | ends it | ends it |
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use synod_machine::{Mono, NodeId};
+
+use crate::repair_message::{Response, Standing};
+
+/// How long all members must have refused held history before it is given up. A member that seems
+/// sound may have found its damage only by the question, and the error of a damaged one may pass.
+const SOUND_REFUSAL_MIN: Duration = Duration::from_secs(1);
+const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
+
+/// The responses to one question that have not helped. `None` stands for silence.
+pub(super) type Responses = BTreeMap<NodeId, Option<Response>>;
+
+#[derive(Default)]
+pub(super) struct InVain {
+    round: Round,
+    /// Since when every member has refused a question about held history, by the question's name.
+    /// A refusal says nothing about another question, not even about the rest of the same hole.
+    refused_since: BTreeMap<u64, Mono>,
+    /// Whether some question has gone to other members in vain.
+    has_asked: bool,
+}
+
+/// What the members have said about the questions of the present round.
+#[derive(Default)]
+pub(super) struct Round {
+    /// In the order of the questions. A member has several if it has not always said the same.
+    statements: Vec<Statement>,
+}
+
+#[derive(PartialEq)]
+struct Statement {
+    member: NodeId,
+    /// `None` if the member counts as silent.
+    standing: Option<Standing>,
+}
+
+impl InVain {
+    pub fn round(&self) -> &Round {
+        &self.round
+    }
+
+    pub fn has_asked(&self) -> bool {
+        self.has_asked
+    }
+
+    /// Records the responses to a question that has gone to all members.
+    pub fn note(&mut self, responses: &Responses) {
+        self.has_asked |= !responses.is_empty();
+        for (member, response) in responses {
+            let statement = Statement { member: *member, standing: standing_in(response) };
+            if !self.round.statements.contains(&statement) {
+                self.round.statements.push(statement);
+            }
+        }
+    }
+
+    /// Records that the question with this `name` was about held history. Returns whether all
+    /// members have refused it for so long that the history may be given up.
+    pub fn note_held_history(&mut self, now: Mono, name: u64, responses: &Responses) -> bool {
+        let mut needed = Duration::ZERO;
+        for response in responses.values() {
+            let Some(standing) = standing_in(response) else {
+                self.refused_since.remove(&name);
+                return false;
+            };
+            needed = needed.max(if standing.is_sound { SOUND_REFUSAL_MIN } else { DAMAGED_REFUSAL_MIN });
+        }
+        let since = *self.refused_since.entry(name).or_insert(now);
+        now.since(since) >= needed
+    }
+
+    pub fn begin_round(&mut self) {
+        self.round = Round::default();
+    }
+
+    /// Records that an answer has helped. The round goes on, with the other damage.
+    pub fn note_help(&mut self) {
+        self.refused_since.clear();
+        self.has_asked = false;
+    }
+}
+
+impl Round {
+    /// Whether no member has been asked in vain.
+    pub fn is_empty(&self) -> bool {
+        self.statements.is_empty()
+    }
+
+    pub fn has_asked(&self, member: NodeId) -> bool {
+        self.statements.iter().any(|statement| statement.member == member)
+    }
+
+    pub fn has_silence(&self) -> bool {
+        self.statements.iter().any(|statement| statement.standing.is_none())
+    }
+
+    /// What the members have said, in order, without their silences.
+    pub fn answers(&self) -> impl Iterator<Item = (NodeId, Standing)> {
+        self.statements.iter().filter_map(|statement| Some((statement.member, statement.standing?)))
+    }
+
+    /// Whether no member was silent, and all answers fit. That is so in an empty round too.
+    pub fn all_say(&self, fits: impl Fn(NodeId, Standing) -> bool) -> bool {
+        !self.has_silence() && self.answers().all(|(member, standing)| fits(member, standing))
+    }
+}
+
+/// What a member has said of itself. Only a clear refusal says anything.
+fn standing_in(response: &Option<Response>) -> Option<Standing> {
+    match response {
+        Some(Response::Lacking(standing)) => Some(*standing),
+        _ => None,
+    }
+}

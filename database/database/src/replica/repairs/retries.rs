@@ -1,0 +1,48 @@
+//! When the questions that were asked in vain are asked again.
+
+use std::time::Duration;
+
+use synod_machine::Mono;
+
+/// The first pause after all members were asked in vain, and the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The longest pause while entries wait.
+const STALLED_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Retries {
+    /// When the next round begins. `None` until the present one has nothing left to ask.
+    pub at: Option<Mono>,
+    /// The time between two rounds. It is zero until a round has been in vain.
+    pub pause: Duration,
+    /// When the first of the rounds has ended that have made the pause grow.
+    pause_grows_since: Mono,
+}
+
+impl Retries {
+    /// Forgets the planned round and the pause, after progress that makes waiting pointless.
+    pub fn reset(&mut self) {
+        self.at = None;
+        self.pause = Duration::ZERO;
+    }
+
+    /// Doubles the pause after a round, but no faster than the time passes. Further damage and
+    /// waiting entries bring rounds early, and a long pause makes the history count as lost.
+    pub fn lengthen_pause(&mut self, now: Mono) {
+        if self.pause.is_zero() {
+            self.pause_grows_since = now;
+        }
+        let passed = now.since(self.pause_grows_since);
+        self.pause = (self.pause * 2).min(passed + PAUSE_MIN).clamp(PAUSE_MIN, PAUSE_MAX);
+    }
+
+    /// Plans the next round after the pause, unless an earlier one is planned. Returns its time.
+    pub fn plan(&mut self, now: Mono, is_stalled: bool) -> Mono {
+        let pause = if is_stalled { self.pause.min(STALLED_PAUSE_MAX) } else { self.pause };
+        let due = now + pause;
+        let at = self.at.map_or(due, |planned| planned.min(due));
+        self.at = Some(at);
+        at
+    }
+}

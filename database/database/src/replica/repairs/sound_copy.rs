@@ -1,0 +1,90 @@
+//! Gets past a waiting entry with the data of members that have applied it (rule 6 of the
+//! [repairs](super)): by the snapshot of one of them, or by a recovery in a new directory.
+
+use std::time::Duration;
+
+use synod_machine::NodeId;
+use synod_raft::Index;
+use synod_storage::kv::Kv;
+
+use super::in_vain::Round;
+use super::others::has_other_copies;
+use crate::flaws::DamageFlaw;
+use crate::repair_message::Standing;
+use crate::replica::base::Base;
+
+/// The search for a sound copy of this member's keys.
+#[derive(Default)]
+pub(super) struct SoundCopy {
+    /// A sound member that has compacted what the waiting entry needs. The next step begins to
+    /// fetch its snapshot.
+    pub peer: Option<NodeId>,
+    /// How often one has been chosen.
+    choices: usize,
+    /// The waiting entry at which the last round has shown that the others can do without this
+    /// member's directory, and that it is its turn.
+    pub may_recover_at: Option<Index>,
+    /// The first of the successive rounds that have suggested so.
+    seems_spare: Option<SeemsSpare>,
+}
+
+#[derive(Clone, Copy)]
+struct SeemsSpare {
+    /// The entry that waited.
+    entry: Index,
+    /// The replica's time.
+    since: Duration,
+}
+
+impl SoundCopy {
+    /// Whether there seems to be a sound copy for the entry that waits, if one does.
+    pub fn is_in_sight(&self, stalled_at: Option<Index>) -> bool {
+        self.peer.is_some() || self.seems_spare.is_some_and(|spare| Some(spare.entry) == stalled_at)
+    }
+
+    /// Forgets all signs that the others can do without this member's directory.
+    pub fn forget_proof(&mut self) {
+        self.may_recover_at = None;
+        self.seems_spare = None;
+    }
+
+    /// Decides from a finished `round` how to get past an `entry`.
+    pub fn look_for<K: Kv>(&mut self, base: &Base<K>, round: &Round, entry: Index) {
+        let is_past = |peer: Standing| peer.is_sound && peer.applied >= entry;
+        let needs_all = base.state.has_damage_flaw(DamageFlaw::NeedsAllOthersSound);
+        if needs_all && !round.all_say(|_, peer| is_past(peer)) {
+            return;
+        }
+
+        let past: Vec<NodeId> =
+            round.answers().filter(|(_, peer)| is_past(*peer)).map(|(id, _)| id).collect();
+        if !base.state.map.is_divided() && !past.is_empty() {
+            // Each round asks another member, in case the link to one is too slow.
+            self.choices += 1;
+            self.peer = Some(past[self.choices % past.len()]);
+        }
+
+        let waits_for_me = |id: NodeId, peer: Standing| id > base.state.config.me && !peer.is_sound;
+        let is_my_turn = round.all_say(|id, peer| is_past(peer) || waits_for_me(id, peer));
+        if past.is_empty() || !is_my_turn || !has_other_copies(base, &past) {
+            self.forget_proof();
+            return;
+        }
+
+        let is_proven = !base.state.map.is_divided() || self.confirm_shards(base, past, entry);
+        self.may_recover_at = is_proven.then_some(entry);
+    }
+
+    /// Whether the `sound` members are proven to hold all shards of this one.
+    ///
+    /// A peer may have found its own damage only by this question, and its last report may be from
+    /// before the loss of its disk. So only a later round and later reports are a proof.
+    fn confirm_shards<K: Kv>(&mut self, base: &Base<K>, mut sound: Vec<NodeId>, entry: Index) -> bool {
+        let Some(spare) = self.seems_spare.filter(|spare| spare.entry == entry) else {
+            self.seems_spare = Some(SeemsSpare { entry, since: base.state.now });
+            return false;
+        };
+        sound.retain(|peer| base.reports.has_reported_after(*peer, spare.since));
+        has_other_copies(base, &sound)
+    }
+}
