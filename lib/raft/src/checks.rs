@@ -82,12 +82,14 @@ impl Raft {
 
     /// Asserts the rules of one step, which began at `before`.
     pub(super) fn assert_step(&self, before: Marks) {
-        let (now, last) = (self.marks(), self.log.last());
+        let now = self.marks();
+        let last = self.log.last();
+        let has_only_appended = before.leading.zip(now.leading).is_none_or(|(before, now)| before == now);
         let holds = now.term >= before.term
             && now.commit >= before.commit
             && now.commit <= last.index
             && last.term <= now.term
-            && before.leading.zip(now.leading).is_none_or(|(before, now)| before == now);
+            && has_only_appended;
         if holds || !self.checks_itself() {
             return;
         }
@@ -124,7 +126,10 @@ impl Raft {
         };
         let mut known = entries.iter().take_while(|entry| entry.index <= commit.index);
         let found = if differs(previous) { Some(previous) } else { known.find(is_other).map(Entry::id) };
-        let Some(found) = found.filter(|_| self.checks_itself()) else { return false };
+        let Some(found) = found else { return false };
+        if !self.checks_itself() {
+            return false;
+        }
         self.contradict(Contradiction::Committed { leader, commit, found }, fx);
         true
     }

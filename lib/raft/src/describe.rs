@@ -75,7 +75,9 @@ impl Describe for Raft {
     }
 
     fn summary(&self) -> String {
-        let (role, last, durable) = (self.role(), self.log.last(), self.log.durable());
+        let role = self.role();
+        let last = self.log.last();
+        let durable = self.log.durable();
         let rest = if self.quiescent { " at rest" } else { "" };
         format!("{role:?} {} commit {:?} last {last:?} durable {durable:?}{rest}", self.term, self.commit)
     }

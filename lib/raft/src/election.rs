@@ -167,8 +167,8 @@ impl Raft {
         fx: &mut Fx,
     ) {
         assert!(pre || term == self.term, "expected a request for a vote in {}, found {term}", self.term);
-        let current = last >= self.log.last() || self.config.flaws.vote_for_stale_log;
-        let free = match self.vote {
+        let is_up_to_date = last >= self.log.last() || self.config.flaws.vote_for_stale_log;
+        let is_vote_free = match self.vote {
             _ if term > self.term => true,
             None => self.leader.is_none(),
             Some(vote) => vote == from,
@@ -176,7 +176,7 @@ impl Raft {
         // This is checked here as well, because this node may have entered the term by another
         // message.
         let withheld = if pre { self.has_live_leader(cx) } else { !transfer && self.withholds_votes(cx) };
-        let granted = current && free && !withheld && !self.abstains();
+        let granted = is_up_to_date && is_vote_free && !withheld && !self.abstains();
         if pre {
             self.wake(cx, fx);
         } else if granted {
@@ -254,11 +254,12 @@ impl Raft {
         self.leader = None;
         self.set_due(None);
         self.emit_role(fx);
-        match self.config.suspicion.filter(|_| self.contact.suspected) {
-            _ if self.arm_next_pre_vote(cx, fx) => {}
-            // Others may notice the broken connection a little later, so repeat the pre-vote soon.
-            Some(most) => self.arm_election_timer(most..=most * 2, fx),
-            None => self.arm_randomized_election(fx),
+        if !self.arm_next_pre_vote(cx, fx) {
+            match self.config.suspicion {
+                // Others may notice the broken connection a little later, so ask again soon.
+                Some(most) if self.contact.suspected => self.arm_election_timer(most..=most * 2, fx),
+                _ => self.arm_randomized_election(fx),
+            }
         }
         let message = Message::Vote { term, last: self.log.last(), pre: true, transfer: false };
         self.send_to_voters(&message, fx);
@@ -458,7 +459,9 @@ impl Raft {
             self.campaign(cx, fx);
             return;
         }
-        let (silent, (least, most)) = (self.silent_for(cx.now), self.election_timeout().into_inner());
+
+        let silent = self.silent_for(cx.now);
+        let (least, most) = self.election_timeout().into_inner();
         if silent < least {
             let rest = least - silent;
             self.arm_election_timer(rest..=rest, fx);
@@ -498,7 +501,8 @@ impl Raft {
     /// the others.
     pub(super) fn on_leader_link(&mut self, cx: &Context<'_>, up: bool, fx: &mut Fx) {
         if up {
-            if core::mem::take(&mut self.contact.suspected) {
+            if self.contact.suspected {
+                self.contact.suspected = false;
                 self.arm_election(cx, fx);
             }
             return;

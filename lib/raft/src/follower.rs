@@ -34,13 +34,11 @@ impl Raft {
             let known = entries.iter().take_while(|entry| entry.index <= self.commit).count();
             entries.drain(..known);
             let index = self.commit;
-            match entries.first() {
-                Some(_) => previous = EntryId { term: self.log.term(index).unwrap_or(previous.term), index },
-                None => {
-                    self.send_matched(from, index, fx);
-                    return;
-                }
+            if entries.is_empty() {
+                self.send_matched(from, index, fx);
+                return;
             }
+            previous = EntryId { term: self.log.term(index).unwrap_or(previous.term), index };
         }
         if !self.log.matches(previous) && !self.skips_check(previous) {
             let hint = self.log.find_conflict_by_term(previous);
@@ -59,13 +57,11 @@ impl Raft {
     /// the same term.
     #[doc(hidden)]
     pub fn restore_entries(&mut self, cx: &Context<'_>, entries: &[Entry], fx: &mut Fx) {
-        let (before, log) = (self.marks(), &self.log);
-        let start = entries.iter().rposition(|entry| log.matches(entry.id())).map(|known| known + 1);
-        let follows = |it: &Entry| it.index <= Index(1) || log.term(it.index.previous()) == Some(it.term);
-        let new =
-            start.or_else(|| entries.iter().position(follows)).map_or(&[][..], |start| &entries[start..]);
-        if let Some(first) = new.first().filter(|first| first.index > self.commit)
-            && let Some(term) = log.term(first.index.previous())
+        let before = self.marks();
+        let new = self.continuation_in(entries);
+        if let Some(first) = new.first()
+            && first.index > self.commit
+            && let Some(term) = self.log.term(first.index.previous())
             && self.is_well_formed(EntryId { term, index: first.index.previous() }, new)
             && self.is_recovering()
             && self.leader.is_none()
@@ -74,6 +70,21 @@ impl Raft {
             self.append_new(cx, new.to_vec(), fx);
         }
         self.finish_step(cx, before, fx);
+    }
+
+    /// The entries after the last one that the log has. If it has none of them, those from the
+    /// first one that begins the log or follows an entry of its own term.
+    fn continuation_in<'e>(&self, entries: &'e [Entry]) -> &'e [Entry] {
+        if let Some(known) = entries.iter().rposition(|entry| self.log.matches(entry.id())) {
+            return &entries[known + 1..];
+        }
+        let follows = |entry: &Entry| {
+            entry.index <= Index(1) || self.log.term(entry.index.previous()) == Some(entry.term)
+        };
+        match entries.iter().position(follows) {
+            Some(start) => &entries[start..],
+            None => &[],
+        }
     }
 
     fn send_matched(&mut self, to: NodeId, matched: Index, fx: &mut Fx) {
@@ -108,7 +119,7 @@ impl Raft {
         let known = entries.iter().take_while(|entry| self.log.matches(entry.id())).count();
         entries.drain(..known);
         let Some(first) = entries.first() else { return };
-        let (index, term) = (first.index, first.term);
+        let EntryId { index, term } = first.id();
         if index <= self.log.last().index {
             assert!(
                 index > self.commit,

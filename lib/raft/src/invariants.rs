@@ -68,8 +68,10 @@ struct Disk {
 
 impl Disk {
     fn term(&self, index: Index) -> Option<Term> {
-        let run = self.runs.range(..=index).next_back();
-        run.filter(|_| index <= self.last).map(|(_, term)| *term)
+        if index > self.last {
+            return None;
+        }
+        self.runs.range(..=index).next_back().map(|(_, term)| *term)
     }
 
     fn holds(&self, id: EntryId) -> bool {
@@ -175,7 +177,9 @@ impl History {
         let same = past.role == Role::Leader && raft.role() == Role::Leader && past.term == raft.term();
         let last = raft.log().last();
         if same && (past.generation != raft.log().generation() || last.index < past.last.index) {
-            let (node, term, before) = (raft.id(), raft.term(), past.last);
+            let node = raft.id();
+            let term = raft.term();
+            let before = past.last;
             let sentence = format!("{node} leads in {term} and its log went from {before:?} to {last:?}");
             return Err(BrokenInvariant::new("leader append-only", sentence));
         }
@@ -196,7 +200,8 @@ impl History {
             let found = Known { previous, digest: digest(entry) };
             let first = *self.entries.entry(entry.id()).or_insert(found);
             if first != found {
-                let (node, id) = (raft.id(), entry.id());
+                let node = raft.id();
+                let id = entry.id();
                 let sentence = format!("{node} has another entry or predecessor than others at {id:?}");
                 return Err(BrokenInvariant::new("log matching", sentence));
             }
@@ -216,7 +221,9 @@ impl History {
         let log = raft.log();
         for (index, committed) in self.committed.range(log.first()..) {
             if committed.by < raft.term() && log.term(*index) != Some(committed.term) {
-                let (node, now, Committed { term, by, .. }) = (raft.id(), raft.term(), committed);
+                let node = raft.id();
+                let now = raft.term();
+                let Committed { term, by, .. } = committed;
                 let sentence = format!(
                     "{node} leads in {now} without the entry of {term} at {index}, committed in {by}"
                 );
@@ -242,7 +249,8 @@ impl History {
                 }
                 Some(first) if (first.term, first.digest) == (found.term, found.digest) => {}
                 Some(first) => {
-                    let (node, id) = (raft.id(), entry.id());
+                    let node = raft.id();
+                    let id = entry.id();
                     let sentence = format!("{node} commits {id:?}, and others an entry of {}", first.term);
                     return Err(BrokenInvariant::new("state machine safety", sentence));
                 }
@@ -260,7 +268,8 @@ impl History {
             let present = self.nodes.get(&node).map(|past| &past.disk);
             present.into_iter().chain(self.lost.get(&node)).any(|disk| disk.holds(id))
         };
-        let decided = |c: &Configuration| Voters::joint(&c.voters, &c.outgoing).decided_by(holds);
+        let decided =
+            |members: &Configuration| Voters::joint(&members.voters, &members.outgoing).decided_by(holds);
         // In one step a leader may commit by one configuration and enter the next.
         if decided(raft.configuration()) || decided(raft.log().configuration_at(raft.commit())) {
             return Ok(());
@@ -288,13 +297,15 @@ impl History {
     /// state).
     fn votes_durable(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let Some(past) = self.nodes.get(&raft.id()) else { return Ok(()) };
-        let ((old_term, old_vote), (term, vote)) = (past.vote, raft.durable_vote());
+        let (old_term, old_vote) = past.vote;
+        let (term, vote) = raft.durable_vote();
         let kept = term > old_term || (term == old_term && (old_vote.is_none() || old_vote == vote));
         if kept {
             return Ok(());
         }
-        let [old_vote, vote] =
-            [old_vote, vote].map(|vote| vote.map_or("no node".into(), |node| format!("{node}")));
+        let name = |vote: Option<NodeId>| vote.map_or("no node".into(), |node| format!("{node}"));
+        let old_vote = name(old_vote);
+        let vote = name(vote);
         let sentence =
             format!("{} had voted for {old_vote} in {old_term}, and now for {vote} in {term}", raft.id());
         Err(BrokenInvariant::new("durability of votes", sentence))

@@ -12,6 +12,10 @@ use super::read_rounds::ReadRounds;
 use super::recovery::RecoveringFollower;
 use super::{Event, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Refusal, State, Timer};
 
+/// Open rounds are kept only for the times when they were sent. If a majority is silent, the oldest
+/// are useless.
+const OPEN_ROUNDS_MAX: usize = 64;
+
 /// The state that only a leader has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
@@ -25,10 +29,12 @@ pub(super) struct Leader {
     pub uncommitted_bytes: usize,
     /// The newest round of heartbeats.
     pub round: u64,
-    /// Rounds that no majority has answered yet, and when each was sent.
-    pub open_rounds: VecDeque<(u64, Mono)>,
-    /// The newest round that a majority answered, and when it was sent.
-    pub confirmed: (u64, Option<Mono>),
+    /// Rounds that no majority has answered yet, the oldest first.
+    pub open_rounds: VecDeque<OpenRound>,
+    /// The newest round that a majority has answered.
+    pub confirmed_round: u64,
+    /// When that round was sent. A lease begins there.
+    pub confirmed_sent: Option<Mono>,
     /// A successor was sent `TimeoutNow`, so the others may vote for it despite the lease.
     pub lease_void: bool,
     /// Reads that wait for a round.
@@ -45,7 +51,15 @@ pub(super) struct Leader {
     pub patience: BTreeMap<NodeId, Duration>,
     /// The last entry of the append with which each follower is being probed.
     pub probes: BTreeMap<NodeId, Index>,
+    /// The followers that have asked for a barrier, until they acknowledge it.
     pub recovering: BTreeMap<NodeId, RecoveringFollower>,
+}
+
+/// A round of heartbeats that waits for a majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct OpenRound {
+    round: u64,
+    sent: Mono,
 }
 
 impl Raft {
@@ -59,7 +73,8 @@ impl Raft {
             uncommitted_bytes: 0,
             round: 0,
             open_rounds: VecDeque::new(),
-            confirmed: (0, None),
+            confirmed_round: 0,
+            confirmed_sent: None,
             lease_void: false,
             reads: VecDeque::new(),
             read_rounds: ReadRounds::default(),
@@ -122,10 +137,11 @@ impl Raft {
             fx.disarm(Timer::CheckQuorum);
             return;
         }
-        let (heartbeat, check) = (self.config.heartbeat, self.config.election_least);
+        let heartbeat = self.config.heartbeat;
         fx.arm(Timer::Heartbeat, heartbeat..=heartbeat);
         if self.config.check_quorum {
-            fx.arm(Timer::CheckQuorum, check..=check);
+            let period = self.config.election_least;
+            fx.arm(Timer::CheckQuorum, period..=period);
         }
     }
 
@@ -141,7 +157,11 @@ impl Raft {
             self.quiesce_leader(fx);
             return;
         }
-        let heartbeat = self.config.heartbeat_at_rest.filter(|_| at_rest).unwrap_or(self.config.heartbeat);
+
+        let heartbeat = match self.config.heartbeat_at_rest {
+            Some(slower) if at_rest => slower,
+            _ => self.config.heartbeat,
+        };
         self.arm_watched(cx, Timer::Heartbeat, heartbeat, fx);
         self.set_at_rest(heartbeat > self.config.heartbeat);
         let period = self.config.election_least;
@@ -165,28 +185,22 @@ impl Raft {
         is_asked: impl Fn(NodeId) -> bool,
         fx: &mut Fx,
     ) {
-        let (term, commit, now) = (self.term, self.commit, cx.now);
+        let Raft { term, commit, .. } = *self;
         let quiesce = self.adaptive.as_ref().is_some_and(|adaptive| adaptive.is_at_rest);
         let Some(leader) = self.as_leader_mut() else { return };
         leader.round += 1;
         let round = leader.round;
-        // Open rounds are kept only for the times when they were sent. If a majority is silent, the
-        // oldest are useless.
-        const OPEN_ROUNDS_MAX: usize = 64;
         if leader.open_rounds.len() == OPEN_ROUNDS_MAX {
             leader.open_rounds.pop_front();
         }
-        leader.open_rounds.push_back((round, now));
-        let heartbeats: Vec<_> = leader
-            .progress
-            .iter_mut()
-            .filter(|(peer, _)| is_asked(**peer))
-            .map(|(peer, progress)| {
-                let commit = commit.min(progress.matched);
-                progress.commit_told = progress.commit_told.max(commit);
-                (*peer, Message::Heartbeat { term, commit, round, quiesce })
-            })
-            .collect();
+        leader.open_rounds.push_back(OpenRound { round, sent: cx.now });
+
+        let mut heartbeats = Vec::new();
+        for (peer, progress) in leader.progress.iter_mut().filter(|(peer, _)| is_asked(**peer)) {
+            let commit = commit.min(progress.matched);
+            progress.commit_told = progress.commit_told.max(commit);
+            heartbeats.push((*peer, Message::Heartbeat { term, commit, round, quiesce }));
+        }
         for (peer, message) in heartbeats {
             self.send(peer, message, fx);
         }
@@ -195,8 +209,10 @@ impl Raft {
 
     pub(super) fn on_alive(&mut self, cx: &Context<'_>, from: NodeId, round: u64, fx: &mut Fx) {
         let Some(leader) = self.as_leader_mut() else { return };
-        let newest = leader.round;
-        let Some(progress) = leader.progress.get_mut(&from).filter(|_| round <= newest) else { return };
+        if round > leader.round {
+            return;
+        }
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
         progress.round = progress.round.max(round);
         self.hear(from, cx.now);
         self.resume_appends(cx, from, fx);
@@ -225,13 +241,13 @@ impl Raft {
             None => 0,
         });
         let Some(leader) = self.as_leader_mut() else { return };
-        if let Some(round) = answered.filter(|round| *round > leader.confirmed.0) {
-            let mut sent = leader.confirmed.1;
-            while let Some((_, at)) = leader.open_rounds.front().filter(|(open, _)| *open <= round) {
-                sent = Some(*at);
-                leader.open_rounds.pop_front();
+        if let Some(round) = answered
+            && round > leader.confirmed_round
+        {
+            while let Some(open) = leader.open_rounds.pop_front_if(|open| open.round <= round) {
+                leader.confirmed_sent = Some(open.sent);
             }
-            leader.confirmed = (round, sent);
+            leader.confirmed_round = round;
             if self.leads_large_group() {
                 self.note_quickest(round);
             }
@@ -240,14 +256,13 @@ impl Raft {
     }
 
     pub(super) fn on_check_quorum_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (me, period, now) = (self.me, self.config.election_least, cx.now);
+        let period = self.config.election_least;
         let State::Leader(leader) = &self.state else { return };
-        let in_touch = self.voters().decided_by(|node| {
-            node == me
-                || leader.progress.get(&node).is_some_and(|progress| now.since(progress.heard) < period)
-        });
+        let has_answered =
+            |node| leader.progress.get(&node).is_some_and(|progress| cx.now.since(progress.heard) < period);
+        let in_touch = self.voters().decided_by(|node| node == self.me || has_answered(node));
         // The followers had nothing to answer while this node stood still.
-        if in_touch || self.overdue(now).is_some_and(|late| late > period / 2) {
+        if in_touch || self.overdue(cx.now).is_some_and(|late| late > period / 2) {
             fx.arm(Timer::CheckQuorum, period..=period);
         } else {
             fx.note("raft.quorum_lost", 1);

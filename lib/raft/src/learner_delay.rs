@@ -29,6 +29,14 @@ pub(super) struct DelayedEntries {
     pub awaited: BTreeSet<NodeId>,
 }
 
+impl DelayedEntries {
+    /// Ends the wait of the entries up to `last`. The next entry begins a new one.
+    fn release(&mut self, last: Index) {
+        self.released = last;
+        self.is_timed = false;
+    }
+}
+
 impl Raft {
     /// Sets how long entries may wait on their way to a learner, while this node leads more than
     /// five members. By default they do not wait.
@@ -57,7 +65,10 @@ impl Raft {
 
     /// Whether the next entry of a follower has to wait.
     pub(super) fn is_delayed(&self, peer: NodeId, progress: &Progress) -> bool {
-        let Some(leader) = self.as_leader().filter(|_| self.delays_entries()) else { return false };
+        if !self.delays_entries() {
+            return false;
+        }
+        let Some(leader) = self.as_leader() else { return false };
         progress.next > leader.delayed.released
             && matches!(progress.mode, Mode::Replicate(_))
             && !leader.delayed.awaited.contains(&peer)
@@ -66,12 +77,14 @@ impl Raft {
 
     /// Begins the wait of new entries, or ends it if they are many.
     pub(super) fn delay_new_entries(&mut self, fx: &mut Fx) {
-        let (me, last, delay) = (self.me, self.log.last().index, self.learner_delay);
+        let Raft { me, learner_delay: delay, .. } = *self;
+        let last = self.log.last().index;
         let Some(delayed) = self.as_leader_mut().map(|leader| &mut leader.delayed) else { return };
         if last.0.saturating_sub(delayed.released.0) >= DELAYED_ENTRIES_MAX {
-            (delayed.released, delayed.is_timed) = (last, false);
+            delayed.release(last);
             fx.disarm(Timer::Retry(me));
-        } else if last > delayed.released && !core::mem::replace(&mut delayed.is_timed, true) {
+        } else if last > delayed.released && !delayed.is_timed {
+            delayed.is_timed = true;
             fx.arm(Timer::Retry(me), delay..=delay);
         }
     }
@@ -80,7 +93,7 @@ impl Raft {
     pub(super) fn release_entries(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let last = self.log.last().index;
         let Some(leader) = self.as_leader_mut().filter(|leader| leader.delayed.is_timed) else { return };
-        (leader.delayed.released, leader.delayed.is_timed) = (last, false);
+        leader.delayed.release(last);
         self.broadcast_appends(cx, fx);
     }
 

@@ -223,17 +223,22 @@ pub struct Raft {
     /// See [`Options::leaves_writes_uncut`].
     leaves_writes_uncut: bool,
     term: Term,
+    /// The vote in `term`. Both may be ahead of the disk, whose state `hard_state` has.
     vote: Option<NodeId>,
     hard_state: HardState,
     log: Log,
+    /// Never beyond the end of the log.
     commit: Index,
+    /// The leader of `term`, as long as this node counts on it.
     leader: Option<NodeId>,
     state: State,
     contact: LeaderContact,
     forwarded: ForwardedReads,
     installing: Option<SnapshotInstall>,
     leadership_transfer: Option<LeadershipTransfer>,
+    /// The peers whose links the driver has reported as down.
     down: BTreeSet<NodeId>,
+    /// The timers are stopped, because the group is idle.
     quiescent: bool,
     /// The write that holds the log's base.
     base_ticket: Ticket,
@@ -462,10 +467,11 @@ impl Raft {
         if !self.update_term(cx, from, &message, fx) {
             return;
         }
-        if message.is_from_leader()
-            && !(self.on_leader_message(cx, from, &message, fx) && self.follows(from, &message))
-        {
-            return;
+        if message.is_from_leader() {
+            let is_accepted = self.on_leader_message(cx, from, &message, fx) && self.follows(from, &message);
+            if !is_accepted {
+                return;
+            }
         }
         match message {
             Message::Vote { term, last, pre, transfer } => {
@@ -532,7 +538,9 @@ impl Raft {
     }
 
     fn on_durable(&mut self, cx: &Context<'_>, ticket: Ticket, fx: &mut Fx) {
-        if let Some(pending) = self.pending_forget.filter(|pending| pending.after <= ticket) {
+        if let Some(pending) = self.pending_forget
+            && pending.after <= ticket
+        {
             self.pending_forget = None;
             fx.forget(pending.before);
         }
@@ -651,15 +659,17 @@ impl Machine for Raft {
                         progress::Mode::Replicate(_) => "replicates",
                         progress::Mode::Snapshot(_) => "sends a snapshot",
                     };
-                    let (matched, next) = (progress.matched.0, progress.next.0);
+                    let matched = progress.matched.0;
+                    let next = progress.next.0;
                     view.text(
                         &alloc::format!("progress.{peer}"),
                         format_args!("has {matched}, next {next}, {mode}"),
                     );
                 }
                 let is_open = self.commit < self.log.last().index;
-                let lacks =
-                    |node: &NodeId| leader.progress.get(node).is_some_and(|it| it.matched <= self.commit);
+                let lacks = |node: &NodeId| {
+                    leader.progress.get(node).is_some_and(|progress| progress.matched <= self.commit)
+                };
                 view.waits_for(voters.filter(|node| is_open && lacks(node)));
             }
         }

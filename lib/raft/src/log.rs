@@ -34,15 +34,27 @@ const SHRINK_RATIO: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Log {
     base: EntryId,
+    /// Their indices follow the base without a gap, and their terms never fall.
     entries: VecDeque<Entry>,
     freed: Compacted,
+    /// The sum of [`Entry::bytes`] over `entries`.
     bytes: usize,
-    /// Configurations by the index from which they apply. The first is that of the base.
-    configurations: VecDeque<(Index, Configuration)>,
+    /// In the order of the log. Never empty: the first is that of the base.
+    configurations: VecDeque<ConfigurationFrom>,
+    /// Between the base and the last entry.
     durable: Index,
+    /// The writes that the disk has not confirmed, the oldest first.
     pending: VecDeque<WriteSpan>,
+    /// The writes that contain entries of the log, the oldest first.
     written: VecDeque<WriteSpan>,
     generation: u64,
+}
+
+/// A configuration, and the index from which it applies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ConfigurationFrom {
+    index: Index,
+    configuration: Configuration,
 }
 
 /// The range of entries that one write contains.
@@ -84,7 +96,10 @@ impl Log {
             freed: Compacted::default(),
             bytes: 0,
             durable: base.index,
-            configurations: VecDeque::from([(base.index, base.configuration)]),
+            configurations: VecDeque::from([ConfigurationFrom {
+                index: base.index,
+                configuration: base.configuration,
+            }]),
             pending: VecDeque::new(),
             written: VecDeque::new(),
             generation: 0,
@@ -113,7 +128,8 @@ impl Log {
             while let Some(first) = self.entries.get(place) {
                 // Terms never fall, so a long log costs no more than a short one.
                 let end = self.entries.partition_point(|entry| entry.term <= first.term).max(place + 1);
-                let (space, last) = (if place == 0 { "" } else { " " }, &self.entries[end - 1]);
+                let last = &self.entries[end - 1];
+                let space = if place == 0 { "" } else { " " };
                 write!(f, "{space}{}-{}@{}", first.index.0, last.index.0, first.term.0)?;
                 place = end;
             }
@@ -174,35 +190,36 @@ impl Log {
                 .unwrap_or(usize::MAX)
                 .min(self.entries.len())
         };
-        let (from, to) = (offset(after), offset(last));
-        self.entries.range(from.min(to)..to)
+        let end = offset(last);
+        let start = offset(after).min(end);
+        self.entries.range(start..end)
     }
 
     /// The current configuration: the last one in the log, committed or not (paper, section 6).
     pub fn configuration(&self) -> &Configuration {
-        &self.newest().1
+        &self.newest().configuration
     }
 
     /// Index of the current configuration.
     pub fn configuration_index(&self) -> Index {
-        self.newest().0
+        self.newest().index
     }
 
     /// The configuration that applies at `index`, which the log must reach.
     pub fn configuration_at(&self, index: Index) -> &Configuration {
-        let found = self.configurations.iter().rev().find(|(from, _)| *from <= index);
-        &found.unwrap_or(&self.configurations[0]).1
+        let found = self.configurations.iter().rev().find(|from| from.index <= index);
+        &found.unwrap_or(&self.configurations[0]).configuration
     }
 
     /// The configuration that applies at `index`, and all later ones.
     pub fn configurations_from(&self, index: Index) -> impl Iterator<Item = &Configuration> {
-        let first = self.configurations.iter().rposition(|(from, _)| *from <= index).unwrap_or(0);
-        self.configurations.range(first..).map(|(_, configuration)| configuration)
+        let first = self.configurations.iter().rposition(|from| from.index <= index).unwrap_or(0);
+        self.configurations.range(first..).map(|from| &from.configuration)
     }
 
     /// The base as the metadata of a snapshot.
     pub fn base_meta(&self) -> SnapshotMeta {
-        let configuration = self.configurations[0].1.clone();
+        let configuration = self.configurations[0].configuration.clone();
         SnapshotMeta { index: self.base.index, term: self.base.term, configuration }
     }
 
@@ -227,7 +244,8 @@ impl Log {
             assert!(entry.index == expected, "expected an entry at {expected}, found {}", entry.index);
             assert!(entry.term >= self.last().term, "expected terms not to fall, found {}", entry.term);
             if let Payload::Configuration(configuration) = &entry.payload {
-                self.configurations.push_back((entry.index, configuration.clone()));
+                let configuration = configuration.clone();
+                self.configurations.push_back(ConfigurationFrom { index: entry.index, configuration });
             }
             self.bytes += entry.bytes();
             self.entries.push_back(entry.clone());
@@ -249,7 +267,7 @@ impl Log {
         {
             self.bytes -= entry.bytes();
         }
-        while self.configurations.len() > 1 && self.newest().0 >= index {
+        while self.configurations.len() > 1 && self.newest().index >= index {
             self.configurations.pop_back();
         }
         let last = index.previous();
@@ -266,9 +284,8 @@ impl Log {
     /// Records that all writes up to `ticket` are durable. Returns whether the durable index rose.
     pub fn confirm(&mut self, ticket: Ticket) -> bool {
         let before = self.durable;
-        while let Some(held) = self.pending.front().filter(|held| held.ticket <= ticket) {
+        while let Some(held) = self.pending.pop_front_if(|held| held.ticket <= ticket) {
             self.durable = self.durable.max(held.last);
-            self.pending.pop_front();
         }
         self.durable > before
     }
@@ -307,7 +324,8 @@ impl Log {
         self.bytes -= self.entries.range(..count).map(Entry::bytes).sum::<usize>();
         // The log keeps its memory for the next entries, unless it has been unusually long.
         let is_oversized = self.entries.capacity() / SHRINK_RATIO > self.entries.len();
-        let mut gone = if is_oversized || count / SHRINK_RATIO > self.entries.len() - count {
+        let few_stay = count / SHRINK_RATIO > self.entries.len() - count;
+        let mut gone = if is_oversized || few_stay {
             let stay = self.entries.split_off(count);
             core::mem::replace(&mut self.entries, stay)
         } else {
@@ -318,8 +336,9 @@ impl Log {
         } else {
             self.freed.0.append(&mut gone);
         }
+
         self.base = EntryId { term, index };
-        while self.configurations.get(1).is_some_and(|(from, _)| *from <= index) {
+        while self.configurations.get(1).is_some_and(|from| from.index <= index) {
             self.configurations.pop_front();
         }
         self.durable = self.durable.max(index);
@@ -329,7 +348,8 @@ impl Log {
     /// Frees a portion of the compacted entries.
     pub fn free_compacted(&mut self) {
         let left = self.freed.0.len();
-        self.freed.0.drain(..left.min(FREED_MIN.max(left / FREED_SHARE)));
+        let portion = FREED_MIN.max(left / FREED_SHARE).min(left);
+        self.freed.0.drain(..portion);
         if left <= FREED_MIN && self.freed.0.capacity() > 0 {
             self.freed = Compacted::default();
         }
@@ -341,7 +361,8 @@ impl Log {
         if base.index >= self.base.index && self.matches(base.last_included()) {
             self.compact(base.index);
             // The log may have begun without a configuration. Otherwise this one is the same.
-            self.configurations[0] = (base.index, base.configuration);
+            self.configurations[0] =
+                ConfigurationFrom { index: base.index, configuration: base.configuration };
             return true;
         }
         let generation = self.generation + 1;
@@ -353,14 +374,15 @@ impl Log {
     pub fn rewritten(&mut self, ticket: Ticket) {
         self.written.clear();
         if !self.entries.is_empty() {
-            let (first, last) = (self.first(), self.last().index);
-            self.written.push_back(WriteSpan { ticket, first, last });
+            self.written.push_back(WriteSpan { ticket, first: self.first(), last: self.last().index });
         }
     }
 
     /// The lowest base for a compaction that keeps at most so many entries and bytes up to `upto`.
     pub fn tail_before(&self, upto: Index, entries_max: usize, bytes_max: usize) -> Index {
-        let (mut index, mut bytes, mut entries) = (upto.min(self.last().index), 0usize, 0usize);
+        let mut index = upto.min(self.last().index);
+        let mut bytes = 0usize;
+        let mut entries = 0usize;
         while index > self.base.index
             && entries < entries_max
             && let Some(entry) = self.entry(index)
@@ -375,7 +397,7 @@ impl Log {
         index
     }
 
-    fn newest(&self) -> &(Index, Configuration) {
+    fn newest(&self) -> &ConfigurationFrom {
         self.configurations.back().expect("the base's membership is never removed")
     }
 }

@@ -30,7 +30,8 @@ impl LongWait {
         if round_trip >= self.round_trip {
             return self;
         }
-        let [before, now] = [self.round_trip, round_trip].map(|it| it.saturating_add(self.sync).as_nanos());
+        let before = self.round_trip.saturating_add(self.sync).as_nanos();
+        let now = round_trip.saturating_add(self.sync).as_nanos();
         let nanos = self.rest.as_nanos().saturating_mul(now) / before;
         LongWait { rest: Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)), round_trip, ..self }
     }
@@ -40,19 +41,23 @@ impl Raft {
     /// Arms the election timer for a time in `wait`, in place of any earlier wait.
     pub(super) fn arm_election_timer(&mut self, wait: RangeInclusive<Duration>, fx: &mut Fx) {
         self.long_wait = None;
-        match self.timing().filter(|timing| timing.round_trip > self.short_round_trip()) {
-            Some(timing) if self.leader.is_none() && *wait.end() > self.config.election_most => {
-                let step = wait.end().saturating_sub(*wait.start()) / LENGTHS;
-                let rest = wait.start().saturating_add(step * fx.choose("wait for an election", LENGTHS));
-                self.arm_next_part(LongWait { rest, round_trip: timing.round_trip, sync: timing.sync }, fx);
-            }
-            _ => fx.arm(Timer::Election, wait),
+        if let Some(timing) = self.timing()
+            && timing.round_trip > self.short_round_trip()
+            && self.leader.is_none()
+            && *wait.end() > self.config.election_most
+        {
+            let step = wait.end().saturating_sub(*wait.start()) / LENGTHS;
+            let rest = wait.start().saturating_add(step * fx.choose("wait for an election", LENGTHS));
+            self.arm_next_part(LongWait { rest, round_trip: timing.round_trip, sync: timing.sync }, fx);
+        } else {
+            fx.arm(Timer::Election, wait);
         }
     }
 
     /// Handles the election timer during a long wait. Returns false if no wait remains.
     pub(super) fn continue_long_wait(&mut self, fx: &mut Fx) -> bool {
-        let Some((wait, timing)) = self.long_wait.take().zip(self.timing()) else { return false };
+        let Some(wait) = self.long_wait.take() else { return false };
+        let Some(timing) = self.timing() else { return false };
         self.arm_next_part(wait.revised(timing.round_trip.max(self.short_round_trip())), fx);
         true
     }

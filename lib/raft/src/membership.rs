@@ -52,12 +52,9 @@ impl Raft {
     fn may_configure(&self, voters: &BTreeSet<NodeId>, learners: &BTreeSet<NodeId>) -> Result<(), Refusal> {
         let State::Leader(leader) = &self.state else { return Err(Refusal::NotLeader(self.leader)) };
         let present = self.log.configuration();
-        if !leader.established
-            || leader.change.is_some()
-            || present.is_joint()
-            || self.log.configuration_index() > self.commit
-            || self.leadership_transfer.is_some()
-        {
+        let is_changing =
+            leader.change.is_some() || present.is_joint() || self.log.configuration_index() > self.commit;
+        if !leader.established || is_changing || self.leadership_transfer.is_some() {
             return Err(Refusal::Busy);
         }
         let members = voters.len() + learners.len();
@@ -67,7 +64,7 @@ impl Raft {
         let last = self.log.last().index;
         let lags = |node: &NodeId| {
             let matched = leader.progress.get(node).map_or(0, |progress| progress.matched.0);
-            last.0 - matched.min(last.0) > self.config.promotion_lag_entries_max
+            last.0.saturating_sub(matched) > self.config.promotion_lag_entries_max
         };
         if voters.intersection(&present.learners).any(lags) { Err(Refusal::Invalid) } else { Ok(()) }
     }
@@ -108,7 +105,7 @@ impl Raft {
     /// Sends the commit index to removed members, and drops their progress.
     fn drop_removed_members(&mut self, fx: &mut Fx) {
         let members: BTreeSet<NodeId> = self.log.configuration().members().collect();
-        let (term, commit) = (self.term, self.commit);
+        let Raft { term, commit, .. } = *self;
         let Some(leader) = self.as_leader_mut() else { return };
         if leader.progress.keys().all(|peer| members.contains(peer)) {
             return;

@@ -136,7 +136,8 @@ impl Machine for RaftNode {
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         let input = match input {
             Input::Receive { from, message: PeerMessage::Recovery(message) } => {
-                return self.with_raft(fx, |raft, fx| raft.on_recovery_message(cx, from, message, fx));
+                self.with_raft(fx, |raft, fx| raft.on_recovery_message(cx, from, message, fx));
+                return;
             }
             Input::Receive { from, message: PeerMessage::Log(message) } => Input::Receive { from, message },
             Input::Start { saved } => Input::Start { saved },

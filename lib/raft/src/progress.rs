@@ -56,7 +56,14 @@ pub enum Mode {
 /// The appends in flight: last index and bytes of each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Window {
-    appends: VecDeque<(Index, usize)>,
+    appends: VecDeque<AppendInFlight>,
+    /// The sum over `appends`.
+    bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct AppendInFlight {
+    last: Index,
     bytes: usize,
 }
 
@@ -127,7 +134,7 @@ impl Progress {
         match &mut self.mode {
             Mode::Probe { waiting } => *waiting = true,
             Mode::Replicate(window) => {
-                window.appends.push_back((last, bytes));
+                window.appends.push_back(AppendInFlight { last, bytes });
                 window.bytes += bytes;
                 self.next = last.next();
             }
@@ -191,9 +198,8 @@ impl Window {
     }
 
     fn release(&mut self, upto: Index) {
-        while let Some((_, bytes)) = self.appends.front().copied().filter(|(last, _)| *last <= upto) {
-            self.bytes -= bytes;
-            self.appends.pop_front();
+        while let Some(append) = self.appends.pop_front_if(|append| append.last <= upto) {
+            self.bytes -= append.bytes;
         }
     }
 }

@@ -10,7 +10,9 @@
 //! the leader dies or such a node is wiped without a broken connection, this is noticed only at the
 //! next request.
 
-use synod_machine::{Context, Mono};
+use alloc::vec::Vec;
+
+use synod_machine::Context;
 
 use super::{Fx, Index, Message, Mode, Raft, State, Timer};
 
@@ -33,11 +35,11 @@ impl Raft {
 
     /// The leader sends the last heartbeat and stops its timers.
     pub(super) fn quiesce_leader(&mut self, fx: &mut Fx) {
-        let (term, commit) = (self.term, self.commit);
+        let Raft { term, commit, .. } = *self;
         let Some(leader) = self.as_leader_mut() else { return };
         // This is not a new round: no read waits for it, and followers that agree do not answer.
         let round = leader.round;
-        let peers: alloc::vec::Vec<_> = leader.progress.keys().copied().collect();
+        let peers: Vec<_> = leader.progress.keys().copied().collect();
         for peer in peers {
             self.send(peer, Message::Heartbeat { term, commit, round, quiesce: true }, fx);
         }
@@ -75,8 +77,8 @@ impl Raft {
         if !self.seeks_leader() {
             return;
         }
-        let peers = self.log.configuration().members().filter(|peer| *peer != self.me);
-        for peer in peers.collect::<alloc::vec::Vec<_>>() {
+        let peers: Vec<_> = self.log.configuration().members().filter(|peer| *peer != self.me).collect();
+        for peer in peers {
             self.send(peer, Message::Outdated { term: self.term }, fx);
         }
         self.arm_randomized_election(fx);
@@ -84,14 +86,16 @@ impl Raft {
 
     /// Starts the timers again, because something happened.
     pub(super) fn wake(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        if !core::mem::take(&mut self.quiescent) {
+        if !self.quiescent {
             return;
         }
+        self.quiescent = false;
         fx.note("raft.woken", 1);
         if let State::Leader(leader) = &mut self.state {
             // No follower had to answer while the group was idle, so silence counts from now on.
-            let now: Mono = cx.now;
-            leader.progress.values_mut().for_each(|progress| progress.heard = now);
+            for progress in leader.progress.values_mut() {
+                progress.heard = cx.now;
+            }
             self.arm_leader_timers(fx);
             self.start_round(cx, fx);
         } else {

@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, NodeId, RequestId};
 
-use super::{Fx, Index, Message, Raft, Refusal, Reply, State, Timer};
+use super::{Fx, Index, Message, Raft, Refusal, Reply, Timer};
 use crate::credible::credible_max;
 
 /// A read that waits for a round at the leader.
@@ -146,7 +146,7 @@ impl Raft {
             return;
         }
         let Some(leader) = self.as_leader_mut() else { return };
-        let is_round_open = leader.round > leader.confirmed.0 && leader.reads.front().is_some();
+        let is_round_open = leader.round > leader.confirmed_round && !leader.reads.is_empty();
         let round = leader.round + 1;
         leader.reads.push_back(PendingRead { reader, index, round });
         if !is_round_open {
@@ -166,7 +166,7 @@ impl Raft {
         let commit = self.commit;
         loop {
             let Some(leader) = self.as_leader_mut() else { return };
-            let confirmed = leader.confirmed.0;
+            let confirmed = leader.confirmed_round;
             let Some(waiting) = leader.reads.front().copied() else { return };
             if waiting.round > confirmed || waiting.index > commit {
                 // The next round begins only when the current one is confirmed.
@@ -191,9 +191,10 @@ impl Raft {
 
     /// Whether a majority still withholds its votes for this leader.
     fn holds_lease(&self, cx: &Context<'_>) -> bool {
-        let (Some(lease), State::Leader(leader)) = (self.config.lease(), &self.state) else { return false };
+        let Some(lease) = self.config.lease() else { return false };
+        let Some(leader) = self.as_leader() else { return false };
         let void = leader.lease_void && !self.config.flaws.lease_survives_transfer;
-        !void && leader.confirmed.1.is_some_and(|sent| cx.now.since(sent) < lease)
+        !void && leader.confirmed_sent.is_some_and(|sent| cx.now.since(sent) < lease)
     }
 
     pub(super) fn on_read_request(&mut self, cx: &Context<'_>, from: NodeId, token: u64, fx: &mut Fx) {

@@ -56,19 +56,28 @@ impl Raft {
 
     /// Begins the round that reads wait for, now or at the end of the pause.
     pub(super) fn start_read_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (is_large, late) = (self.leads_large_group(), self.config.heartbeat / LATE_DIVISOR);
+        if !self.leads_large_group() {
+            self.start_round(cx, fx);
+            return;
+        }
         let Some(leader) = self.as_leader_mut() else { return };
-        if !is_large || core::mem::take(&mut leader.read_rounds.polls_all) {
-            return self.start_round(cx, fx);
+        if leader.read_rounds.polls_all {
+            leader.read_rounds.polls_all = false;
+            self.start_round(cx, fx);
+            return;
         }
         let pause = leader.read_rounds.pause_end.since(cx.now);
         if !pause.is_zero() {
-            return fx.arm(Timer::Read, pause..=pause);
+            fx.arm(Timer::Read, pause..=pause);
+            return;
         }
+
+        let forwarded = leader.reads.iter().filter(|read| read.is_forwarded()).count();
         // A follower may have repeated its request.
-        let requests =
-            leader.reads.iter().filter(|read| read.is_forwarded()).count().min(leader.progress.len());
+        let requests = forwarded.min(leader.progress.len());
         leader.read_rounds.pause_end = cx.now + PAUSE_PER_REQUEST * (requests as u32).saturating_sub(1);
+
+        let late = self.config.heartbeat / LATE_DIVISOR;
         fx.arm(Timer::Read, late..=late);
         let asked = self.quickest_majority().unwrap_or_else(|| self.all_voters());
         self.start_round_among(cx, |peer| asked.contains(&peer), fx);
@@ -77,8 +86,9 @@ impl Raft {
     /// The pause is over, or the round is late.
     pub(super) fn on_read_round_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let Some(leader) = self.as_leader().filter(|leader| !leader.reads.is_empty()) else { return };
-        if leader.round <= leader.confirmed.0 {
-            return self.serve_reads(cx, fx);
+        if leader.round <= leader.confirmed_round {
+            self.serve_reads(cx, fx);
+            return;
         }
         let voters = self.all_voters();
         self.start_round_among(cx, |peer| voters.contains(&peer), fx);

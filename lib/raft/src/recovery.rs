@@ -189,7 +189,10 @@ impl Raft {
             return;
         }
         self.wake(cx, fx);
-        let barrier = known.unwrap_or_else(|| self.append_barrier(cx, from, fx));
+        let barrier = match known {
+            Some(barrier) => barrier,
+            None => self.append_barrier(cx, from, fx),
+        };
         if let Some(leader) = self.as_leader_mut() {
             leader.recovering.insert(from, RecoveringFollower { nonce, barrier, heard: cx.now });
         }

@@ -20,7 +20,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use synod_machine::{Context, NodeId, RequestId};
+use synod_machine::{Context, Mono, NodeId, RequestId};
 
 use super::log::count_fitting;
 use super::{
@@ -116,7 +116,8 @@ impl Raft {
         if let Some(leader) = self.as_leader_mut() {
             leader.uncommitted_bytes += bytes;
         }
-        (first, self.write_entries(entries, fx))
+        let last = self.write_entries(entries, fx);
+        (first, last)
     }
 
     /// Appends entries to the log and starts to write them. Returns the last index.
@@ -126,7 +127,8 @@ impl Raft {
         self.log.append(&entries);
         let last = self.log.last().index;
         for piece in self.cut_into_writes(entries) {
-            let (first, last) = (piece[0].index, piece[piece.len() - 1].index);
+            let first = piece[0].index;
+            let last = piece[piece.len() - 1].index;
             let ticket = fx.write(Write::Append(piece));
             self.log.wrote(ticket, first, last);
         }
@@ -155,10 +157,13 @@ impl Raft {
         // The vector stays empty in the usual case, where no follower has room or all have
         // everything.
         let last = self.log.last().index;
-        let can_send = |(peer, progress): (&NodeId, &Progress)| {
-            (progress.next <= last && progress.has_room(&self.config)).then_some(*peer)
-        };
-        let peers: Vec<NodeId> = leader.progress.iter().filter_map(can_send).collect();
+        let can_send = |progress: &Progress| progress.next <= last && progress.has_room(&self.config);
+        let peers: Vec<NodeId> = leader
+            .progress
+            .iter()
+            .filter(|(_, progress)| can_send(progress))
+            .map(|(peer, _)| *peer)
+            .collect();
         for peer in peers {
             self.send_appends(cx, peer, fx);
         }
@@ -193,23 +198,27 @@ impl Raft {
                 fx.note("raft.no_credit", 1);
                 return;
             }
+
             let last = entries.last().map_or(index, |entry| entry.index);
             let previous = EntryId { term, index };
-            let (term, commit) = (self.term, self.commit);
-            self.send(peer, Message::Append { term, previous, entries, commit }, fx);
-            let (is_complete, is_adaptive) = (last == self.log.last().index, self.adaptive.is_some());
-            let Some(leader) = self.as_leader_mut() else { return };
-            if is_complete {
-                leader.delayed.awaited.remove(&peer);
-            }
-            let Some(progress) = leader.progress.get_mut(&peer) else { return };
-            if is_adaptive && matches!(progress.mode, Mode::Probe { .. }) {
-                leader.probes.insert(peer, last);
-            }
-            progress.sent(last, bytes, cx.now);
-            progress.commit_told = progress.commit_told.max(commit.min(last));
+            self.send(peer, Message::Append { term: self.term, previous, entries, commit: self.commit }, fx);
+            self.note_append_sent(peer, last, bytes, cx.now);
             self.arm_retry(peer, fx);
         }
+    }
+
+    /// Records that an append up to `last` has left with the current commit index.
+    fn note_append_sent(&mut self, peer: NodeId, last: Index, bytes: usize, now: Mono) {
+        let State::Leader(leader) = &mut self.state else { return };
+        if last == self.log.last().index {
+            leader.delayed.awaited.remove(&peer);
+        }
+        let Some(progress) = leader.progress.get_mut(&peer) else { return };
+        if self.adaptive.is_some() && matches!(progress.mode, Mode::Probe { .. }) {
+            leader.probes.insert(peer, last);
+        }
+        progress.sent(last, bytes, now);
+        progress.commit_told = progress.commit_told.max(self.commit.min(last));
     }
 
     /// Arms the retry timer for the messages in flight to a follower.
@@ -233,7 +242,8 @@ impl Raft {
     /// answer took less than a quarter of it. A link that needs a second for a megabyte would
     /// otherwise carry each megabyte several times.
     fn adapt_patience(&mut self, peer: NodeId, is_late: bool, took: Duration) {
-        let (retry, patience) = (self.config.retry, self.patience(peer));
+        let retry = self.config.retry;
+        let patience = self.patience(peer);
         let adapted = if is_late {
             (patience * 2).min(retry * PATIENCE_FACTOR_MAX)
         } else if took < patience / 4 {
@@ -252,7 +262,8 @@ impl Raft {
     /// Records an answer to something in flight.
     pub(super) fn on_progress(&mut self, cx: &Context<'_>, peer: NodeId) {
         let Some(progress) = self.progress_mut(peer) else { return };
-        let took = cx.now.since(core::mem::replace(&mut progress.moved, cx.now));
+        let took = cx.now.since(progress.moved);
+        progress.moved = cx.now;
         self.hear(peer, cx.now);
         self.adapt_patience(peer, false, took);
     }
@@ -260,7 +271,8 @@ impl Raft {
     /// Checks whether the follower made progress. The timer is armed once while appends are in
     /// flight, not for each.
     pub(super) fn on_retry_timer(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) {
-        let (now, mut retry, silence_max) = (cx.now, self.patience(peer), self.config.election_most);
+        let mut retry = self.patience(peer);
+        let silence_max = self.config.election_most;
         let is_adaptive = self.adaptive.is_some();
         let Some(heard) = self.last_heard(peer) else { return };
         let Some(progress) = self.progress_mut(peer) else { return };
@@ -272,13 +284,16 @@ impl Raft {
             // A chunk cannot be asked for, so it gets the time that the link needs.
             retry = retry.saturating_add(cx.credit.transit(peer).saturating_mul(2));
         }
-        let stalled = now.since(progress.moved);
+
+        let stalled = cx.now.since(progress.moved);
         if stalled < retry {
             progress.watched = true;
-            fx.arm(Timer::Retry(peer), (retry - stalled)..=(retry - stalled));
-        } else if now.since(heard) < silence_max.max(retry) {
+            let rest = retry - stalled;
+            fx.arm(Timer::Retry(peer), rest..=rest);
+        } else if cx.now.since(heard) < silence_max.max(retry) {
             fx.note("raft.resend", 1);
-            if !self.retry(cx, peer, fx) {
+            let has_sent_new_entries = self.retry(cx, peer, fx);
+            if !has_sent_new_entries {
                 self.adapt_patience(peer, true, stalled);
             }
         }
@@ -288,7 +303,8 @@ impl Raft {
     /// Does something about messages in flight that were not answered. Returns whether it has sent
     /// new entries, which a follower with a slow disk can apply before it acknowledges the others.
     pub(super) fn retry(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) -> bool {
-        let Some((previous, has_room)) = self.last_in_flight(peer).filter(|_| self.adaptive.is_some()) else {
+        let in_flight = if self.adaptive.is_some() { self.last_in_flight(peer) } else { None };
+        let Some((previous, has_room)) = in_flight else {
             self.resend(cx, peer, fx);
             return false;
         };
@@ -300,10 +316,14 @@ impl Raft {
         if cx.credit.bytes(peer) < bytes {
             entries.clear();
         }
-        let (term, commit, last) = (self.term, self.commit, entries.last().map(|entry| entry.index));
+
+        let last = entries.last().map(|entry| entry.index);
+        let Raft { term, commit, .. } = *self;
         self.send(peer, Message::Append { term, previous, entries, commit }, fx);
         if let Some(progress) = self.progress_mut(peer) {
-            last.into_iter().for_each(|last| progress.sent(last, bytes, cx.now));
+            if let Some(last) = last {
+                progress.sent(last, bytes, cx.now);
+            }
             progress.moved = cx.now;
         }
         self.arm_retry(peer, fx);
@@ -348,16 +368,19 @@ impl Raft {
             fx.note("raft.nonsense", 1);
             return;
         }
-        let (now, commit) = (cx.now, self.commit);
+
+        let commit = self.commit;
         self.note_acknowledged(from, matched);
         self.on_progress(cx, from);
         let Some(progress) = self.progress_mut(from) else { return };
         let was_snapshot = matches!(progress.mode, Mode::Snapshot(_));
-        let news = progress.acknowledged(matched, now);
+        let news = progress.acknowledged(matched, cx.now);
         if was_snapshot && !matches!(progress.mode, Mode::Snapshot(_)) {
             fx.work(super::Job::Release { peer: from });
         }
-        progress.catching_up &= progress.matched < commit;
+        if progress.matched >= commit {
+            progress.catching_up = false;
+        }
         if news {
             self.maybe_commit(cx, fx);
         }
@@ -387,7 +410,9 @@ impl Raft {
             // An acknowledgement from before its loss may have arrived late.
             progress.matched = Index(0);
         }
-        if !(progress.refused(previous) || (lacks_probe && matches!(progress.mode, Mode::Probe { .. }))) {
+        let is_probing = matches!(progress.mode, Mode::Probe { .. });
+        let is_current = progress.refused(previous) || (lacks_probe && is_probing);
+        if !is_current {
             return;
         }
         fx.note("raft.rejected", 1);
@@ -402,10 +427,10 @@ impl Raft {
     /// still replace them (paper, section 5.4.2 and figure 8).
     pub(super) fn maybe_commit(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let is_flawed = self.config.flaws.reply_before_durable;
-        let (me, durable) = (self.me, if is_flawed { self.log.last().index } else { self.log.durable() });
+        let durable = if is_flawed { self.log.last().index } else { self.log.durable() };
         let State::Leader(leader) = &self.state else { return };
         let reached = self.voters().reached(|node| match leader.progress.get(&node) {
-            _ if node == me => durable,
+            _ if node == self.me => durable,
             Some(progress) => progress.matched,
             None => Index(0),
         });
@@ -416,6 +441,7 @@ impl Raft {
         if !own_term && !self.config.flaws.commit_older_term {
             return;
         }
+
         self.advance_commit(index, fx);
         self.establish(fx);
         if self.as_leader().is_some_and(|leader| !leader.reads.is_empty()) {
@@ -432,7 +458,8 @@ impl Raft {
         if index <= self.commit {
             return;
         }
-        let (base, commit) = (self.log.base().index, self.commit);
+        let base = self.log.base().index;
+        let commit = self.commit;
         assert!(base <= commit, "expected a log that begins by the commit at {commit}, found {base}");
         let mut bytes = 0;
         while self.commit < index {
@@ -459,7 +486,7 @@ impl Raft {
     }
 
     fn send_commit(&mut self, peer: NodeId, fx: &mut Fx) {
-        let (term, commit) = (self.term, self.commit);
+        let Raft { term, commit, .. } = *self;
         let Some(progress) = self.progress_mut(peer) else { return };
         let commit = commit.min(progress.matched);
         if progress.is_idle() && !progress.down && commit > progress.commit_told {

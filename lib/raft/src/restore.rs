@@ -10,6 +10,7 @@
 //! missing. The state machine must never be behind the log's base.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use synod_machine::{Context, Ticket};
 
@@ -31,7 +32,10 @@ impl Saved {
         let mut saved = Saved::default();
         for write in writes {
             match write {
-                Write::Vote { term, vote } => (saved.term, saved.vote) = (term, vote),
+                Write::Vote { term, vote } => {
+                    saved.term = term;
+                    saved.vote = vote;
+                }
                 Write::Append(entries) => saved.append(entries),
                 Write::Base(point) => {
                     saved.entries.retain(|entry| entry.index > point.index);
@@ -52,8 +56,9 @@ impl Saved {
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
         // Only `Raft::renew` writes entries again. A crash may have kept it from writing the later
         // ones again too, so these must stay.
-        let known = &self.entries[self.entries.partition_point(|entry| entry.index < first)..];
-        if known.iter().map(Entry::id).take(entries.len()).eq(entries.iter().map(Entry::id)) {
+        let start = self.entries.partition_point(|entry| entry.index < first);
+        let known = self.entries[start..].iter().take(entries.len());
+        if known.map(Entry::id).eq(entries.iter().map(Entry::id)) {
             return;
         }
         while self.entries.last().is_some_and(|entry| entry.index >= first) {
@@ -72,7 +77,8 @@ impl Raft {
     /// leader sends the missing entries. The state machine must skip the entries and snapshots
     /// that it includes already. Call this before the start.
     pub fn keep_log_behind_state(&mut self) {
-        (self.keeps_log, self.commit) = (true, Index(0));
+        self.keeps_log = true;
+        self.commit = Index(0);
     }
 
     pub(super) fn start(&mut self, cx: &Context<'_>, writes: Vec<Write>, fx: &mut Fx) {
@@ -81,12 +87,14 @@ impl Raft {
         let applied = self.applied.clone();
         let last_term = saved.entries.last().map_or(Term(0), |entry| entry.term);
         self.term = saved.term.max(last_term).max(applied.term);
-        self.vote = saved.vote.filter(|_| saved.term == self.term && !self.config.flaws.forget_vote);
+        let keeps_vote = saved.term == self.term && !self.config.flaws.forget_vote;
+        self.vote = if keeps_vote { saved.vote } else { None };
         self.hard_state = HardState::restored(self.term, self.vote);
         self.forwarded = ForwardedReads::new(fx.entropy());
         self.start_recovery(fx);
         self.contact.heard = cx.now;
         self.contact.silent_since = cx.now;
+
         let base = saved.base.unwrap_or_else(|| applied.clone());
         assert!(
             applied.index >= base.index,
@@ -101,6 +109,7 @@ impl Raft {
         self.log = Log::new(base);
         self.log.append(&saved.entries);
         self.log.confirm_all();
+
         self.commit = applied.index;
         let is_behind = !self.log.matches(applied.last_included());
         if is_behind && self.keeps_log {
@@ -115,13 +124,11 @@ impl Raft {
 
     fn arm_first_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let configuration = self.log.configuration();
-        if configuration.voters.len() == 1
-            && !configuration.is_joint()
-            && configuration.is_voter(self.me)
-            && !self.is_recovering()
-        {
+        let is_only_voter =
+            configuration.voters.len() == 1 && !configuration.is_joint() && configuration.is_voter(self.me);
+        if is_only_voter && !self.is_recovering() {
             // The only voter need not wait for another leader.
-            self.arm_election_timer(core::time::Duration::ZERO..=core::time::Duration::ZERO, fx);
+            self.arm_election_timer(Duration::ZERO..=Duration::ZERO, fx);
             self.suspect_leader();
         } else if let Some(most) = self.config.suspicion
             && self.config.pre_vote

@@ -32,8 +32,21 @@ pub(super) struct SnapshotInstall {
     point: SnapshotMeta,
     /// The cursor at which the next chunk must begin.
     expected: Bytes,
-    /// Set while the worker installs a chunk; `Some(true)` for the last one.
-    busy: Option<bool>,
+    /// Set while the worker installs a chunk.
+    busy: Option<BusyWith>,
+}
+
+/// The chunk that the worker is installing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct BusyWith {
+    /// The last chunk replaces the state machine.
+    is_last: bool,
+}
+
+impl SnapshotInstall {
+    fn is_at_last_chunk(&self) -> bool {
+        self.busy.is_some_and(|chunk| chunk.is_last)
+    }
 }
 
 impl Raft {
@@ -64,7 +77,8 @@ impl Raft {
             Done::Unreadable { peer } => self.on_chunk_unreadable(peer, fx),
             Done::Installed { point, next } => self.on_installed(cx, &point, next, fx),
             Done::Uninstallable { point } => {
-                if self.installing.take_if(|installing| installing.point == point).is_some() {
+                if self.installing.as_ref().is_some_and(|installing| installing.point == point) {
+                    self.installing = None;
                     self.request_chunk(point.index, Some(Bytes::new()), fx);
                 }
             }
@@ -93,9 +107,8 @@ impl Raft {
         transfer.reading = false;
         if point.index < base || transfer.point.as_ref().is_some_and(|known| *known != point) {
             // Either the entries after this snapshot are gone, so that it would only lead to
-            // another one. It is also possible that the worker began another snapshot, for an
-            // earlier term in which this node led, and the chunks do not fit together. The next
-            // retry begins a new snapshot.
+            // another one. Or the worker began another snapshot, for an earlier term in which this
+            // node led, and the chunks do not fit together. The next retry begins a new snapshot.
             *transfer = Transfer::default();
             return;
         }
@@ -164,15 +177,16 @@ impl Raft {
             self.send_when_durable(point.index, from, message, fx);
             return;
         }
+
         let begins = chunk.cursor.is_empty();
         match &mut self.installing {
             // The last chunk is being installed: this message was sent before the leader could
             // know.
-            Some(installing) if installing.busy == Some(true) => return,
+            Some(installing) if installing.is_at_last_chunk() => return,
             // The worker's answer names the point alone. Until it is there, no snapshot of the same
             // point begins, even if another leader sends it.
             Some(installing) if installing.busy.is_some() && installing.point == point => return,
-            Some(installing) if (installing.term, &installing.point) == (self.term, &point) => {
+            Some(installing) if installing.term == self.term && installing.point == point => {
                 if installing.expected != chunk.cursor {
                     let next = Some(installing.expected.clone());
                     self.request_chunk(point.index, next, fx);
@@ -190,7 +204,7 @@ impl Raft {
             }
         }
         if let Some(installing) = &mut self.installing {
-            installing.busy = Some(chunk.next.is_none());
+            installing.busy = Some(BusyWith { is_last: chunk.next.is_none() });
             fx.work(Job::Install { from, point, chunk });
         }
     }
@@ -229,7 +243,7 @@ impl Raft {
 
     /// Whether the last chunk is being installed, so that the state machine is about to change.
     pub(super) fn is_installing_last(&self) -> bool {
-        self.installing.as_ref().is_some_and(|installing| installing.busy == Some(true))
+        self.installing.as_ref().is_some_and(SnapshotInstall::is_at_last_chunk)
     }
 
     /// Makes the log begin after `point`, in memory and on disk. Later entries stay if the log
@@ -252,11 +266,8 @@ impl Raft {
             self.log.tail_before(point.index, config.retained_entries_max, config.retained_bytes_max);
         if let Some(needed) = self.needed_by_snapshots().filter(|needed| *needed < base) {
             // Keep as much of it as the bound allows.
-            base = base.min(needed.max(self.log.tail_before(
-                point.index,
-                usize::MAX,
-                config.catch_up_bytes_max,
-            )));
+            let lowest = self.log.tail_before(point.index, usize::MAX, config.catch_up_bytes_max);
+            base = base.min(needed.max(lowest));
         }
         if base > self.log.base().index {
             fx.note("raft.compacted", base.0 - self.log.base().index.0);

@@ -30,13 +30,16 @@ use super::{Config, EntryId, Fx, Raft, State, Timer};
 /// The wait for further news after a connection has closed, as a share of the heartbeat interval.
 const GRACE_DIVISOR: u32 = 10;
 
+/// How often the wait between two pre-votes doubles at most.
+const DOUBLINGS_MAX: u32 = 16;
+
 /// The estimates of a failure detector. Begin with [`Timing::new`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Timing {
     /// The silence after which the leader is suspected. At most `election_least` of it counts.
     pub silence: Duration,
-    /// The same while the leader sends heartbeats at rest.
+    /// Takes the place of `silence` while the leader sends heartbeats at rest.
     pub silence_at_rest: Duration,
     /// The time for which this node lets others stand first, because it would be a poor leader.
     pub reluctance: Duration,
@@ -80,8 +83,9 @@ pub(super) struct Adaptive {
     former_leader: Option<NodeId>,
     /// The term in which this node has stood back for a rival.
     yielded_in: Option<super::Term>,
-    /// The pre-votes since the last leader or the last new link, and the time of the last one.
+    /// The pre-votes since the last leader or the last new link.
     pre_votes: u32,
+    /// When the last pre-vote began.
     pre_voted_at: Option<Mono>,
 }
 
@@ -106,7 +110,10 @@ impl Raft {
     /// By how much the timer of a heartbeat or a suspicion is late. The node has stood still for at
     /// least that time. `None` if there is no such timer, or no [`Timing`].
     pub fn overdue(&self, now: Mono) -> Option<Duration> {
-        let due = self.adaptive.as_ref()?.due.filter(|_| !self.quiescent)?;
+        if self.quiescent {
+            return None;
+        }
+        let due = self.adaptive.as_ref()?.due?;
         Some(now.since(due))
     }
 
@@ -144,12 +151,14 @@ impl Raft {
 
     /// The time that a transfer needs beside the catching up of its target.
     pub(super) fn election_time(&self) -> Duration {
-        self.timing().map_or(Duration::ZERO, |it| it.round_trip.saturating_add(it.sync).saturating_mul(2))
+        let Some(timing) = self.timing() else { return Duration::ZERO };
+        timing.round_trip.saturating_add(timing.sync).saturating_mul(2)
     }
 
     /// The state, if the detector decides when the leader is suspected.
     fn detection(&self) -> Option<&Adaptive> {
-        self.adaptive.as_ref().filter(|_| self.config.pre_vote && self.config.lease_drift_ppm.is_none())
+        let has_a_say = self.config.pre_vote && self.config.lease_drift_ppm.is_none();
+        if has_a_say { self.adaptive.as_ref() } else { None }
     }
 
     fn grace(&self) -> Duration {
@@ -168,16 +177,18 @@ impl Raft {
 
     /// When this follower suspects its leader, unless something happens. `None` without a leader.
     fn suspects_at(&self, cx: &Context<'_>) -> Option<Mono> {
-        let (adaptive, leader) = self.detection().zip(self.leader)?;
+        let adaptive = self.detection()?;
+        let leader = self.leader?;
         let limit = self.silence_max(adaptive);
         // A large message fills its link, and the link then drops heartbeats.
         let silence = cx.now.since(self.contact.silent_since);
         let busy = cx.credit.since_last_part(leader).map(|age| silence.saturating_sub(age));
-        let by_silence =
-            self.contact.silent_since + (limit + busy.unwrap_or_default()).min(self.config.election_least);
-        let Some(lost) = adaptive.link_lost.filter(|_| !adaptive.doubts_network) else {
+        let allowed = (limit + busy.unwrap_or_default()).min(self.config.election_least);
+        let by_silence = self.contact.silent_since + allowed;
+        if adaptive.doubts_network {
             return Some(by_silence);
-        };
+        }
+        let Some(lost) = adaptive.link_lost else { return Some(by_silence) };
         // A leader whose own connection is open runs. But it cannot hear this node.
         let wait = if cx.credit.is_connected_from(leader) { limit } else { self.grace() };
         Some(by_silence.min(lost + wait))
@@ -185,13 +196,18 @@ impl Raft {
 
     /// Whether the detector trusts the leader. `None` if it has no say.
     pub(super) fn trusts_leader(&self, cx: &Context<'_>) -> Option<bool> {
+        let suspects_at = self.suspects_at(cx)?;
+        if self.quiescent {
+            return None;
+        }
         // Followers notice a failure at nearly the same time.
-        self.suspects_at(cx).filter(|_| !self.quiescent).map(|at| at > cx.now + self.grace())
+        Some(suspects_at > cx.now + self.grace())
     }
 
     /// The time until this follower stands for election. `None` if the detector has no say.
     fn time_to_campaign(&self, cx: &Context<'_>) -> Option<Duration> {
-        let (adaptive, suspects_at) = self.detection().zip(self.suspects_at(cx))?;
+        let adaptive = self.detection()?;
+        let suspects_at = self.suspects_at(cx)?;
         // A leader that is heard, but cannot hear, would cause a pre-vote with each message.
         let repeats_at = adaptive.pre_voted_at.map_or(Mono::ZERO, |at| at + self.silence_max(adaptive));
         Some((suspects_at + adaptive.timing.reluctance).max(repeats_at).since(cx.now))
@@ -235,7 +251,9 @@ impl Raft {
         let Config { heartbeat, heartbeat_at_rest, .. } = self.config;
         if !wait.is_zero() {
             self.arm_suspicion(cx, fx);
-        } else if let Some(adaptive) = self.adaptive.as_mut().filter(|it| late > heartbeat && !it.is_excused)
+        } else if let Some(adaptive) = &mut self.adaptive
+            && late > heartbeat
+            && !adaptive.is_excused
         {
             // The leader's messages may wait in a socket, or its machine has stood still too.
             adaptive.is_excused = true;
@@ -262,14 +280,21 @@ impl Raft {
     pub(super) fn note_contact(&mut self, cx: &Context<'_>, leader: NodeId) {
         let Some(adaptive) = &mut self.adaptive else { return };
         let is_down = self.config.suspicion.is_some() && self.down.contains(&leader);
-        if adaptive.former_leader.replace(leader) != Some(leader) {
-            (adaptive.link_lost, adaptive.pre_voted_at) = (None, None);
+        if adaptive.former_leader != Some(leader) {
+            adaptive.former_leader = Some(leader);
+            adaptive.link_lost = None;
+            adaptive.pre_voted_at = None;
         }
-        adaptive.link_lost = is_down.then(|| adaptive.link_lost.unwrap_or(cx.now));
-        if !is_down {
-            (adaptive.doubts_network, adaptive.pre_voted_at) = (false, None);
+        if is_down {
+            adaptive.link_lost.get_or_insert(cx.now);
+        } else {
+            adaptive.link_lost = None;
+            adaptive.doubts_network = false;
+            adaptive.pre_voted_at = None;
         }
-        (adaptive.is_excused, adaptive.pre_votes, adaptive.yielded_in) = (false, 0, None);
+        adaptive.is_excused = false;
+        adaptive.pre_votes = 0;
+        adaptive.yielded_in = None;
     }
 
     /// Handles a change of a link at a node that does not lead. Returns false if the detector has
@@ -280,7 +305,9 @@ impl Raft {
         }
         let has_majority = self.voters().decided_by(|node| !self.down.contains(&node));
         let Some(adaptive) = &mut self.adaptive else { return false };
-        adaptive.doubts_network |= !has_majority;
+        if !has_majority {
+            adaptive.doubts_network = true;
+        }
         if adaptive.former_leader == Some(peer) {
             adaptive.link_lost = (!up && self.config.suspicion.is_some()).then_some(cx.now);
         }
@@ -301,7 +328,7 @@ impl Raft {
 
     /// The time for a round of messages that need no write.
     fn round_time(&self) -> Duration {
-        let round_trip = self.adaptive.as_ref().map_or(Duration::ZERO, |it| it.timing.round_trip);
+        let round_trip = self.timing().map_or(Duration::ZERO, |timing| timing.round_trip);
         round_trip.saturating_mul(2).saturating_add(self.config.heartbeat / 2)
     }
 
@@ -310,10 +337,13 @@ impl Raft {
     pub(super) fn arm_next_pre_vote(&mut self, cx: &Context<'_>, fx: &mut Fx) -> bool {
         let Some(count) = self.detection().map(|adaptive| adaptive.pre_votes) else { return false };
         let longest = *self.election_timeout().start() / 2;
-        let wait = self.round_time().saturating_mul(1 << count.min(16)).min(longest).max(self.round_time());
+        let shortest = self.round_time();
+        let doubled = shortest.saturating_mul(1 << count.min(DOUBLINGS_MAX));
+        let wait = doubled.min(longest).max(shortest);
         self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
         if let Some(adaptive) = &mut self.adaptive {
-            (adaptive.pre_votes, adaptive.pre_voted_at) = (count.saturating_add(1), Some(cx.now));
+            adaptive.pre_votes = count.saturating_add(1);
+            adaptive.pre_voted_at = Some(cx.now);
         }
         true
     }
@@ -329,9 +359,11 @@ impl Raft {
         if granted && stands_back && adaptive.yielded_in != Some(self.term) {
             let wait = self.round_time().saturating_add(adaptive.timing.sync.saturating_mul(2));
             if let Some(adaptive) = &mut self.adaptive {
-                (adaptive.yielded_in, adaptive.due) = (Some(self.term), None);
+                adaptive.yielded_in = Some(self.term);
+                adaptive.due = None;
             }
-            (self.state, self.leader) = (State::Follower, None);
+            self.state = State::Follower;
+            self.leader = None;
             self.suspect_leader();
             self.emit_role(fx);
             self.arm_election_timer(wait..=wait.saturating_mul(2), fx);
@@ -347,7 +379,8 @@ impl Raft {
 
     /// Shortens the wait of a candidate that has not won, if no further vote is expected.
     pub(super) fn notice_split_vote(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (Some(adaptive), State::Candidate(votes)) = (self.detection(), &self.state) else { return };
+        let Some(adaptive) = self.detection() else { return };
+        let State::Candidate(votes) = &self.state else { return };
         let configuration = self.log.configuration();
         let is_awaited = |voter: &NodeId| {
             !votes.contains_key(voter) && !self.down.contains(voter) && adaptive.former_leader != Some(*voter)

@@ -328,8 +328,8 @@ impl Entry {
         let payload = match &self.payload {
             Payload::Noop => 0,
             Payload::Command(bytes) => bytes.len(),
-            Payload::Configuration(c) => {
-                (c.voters.len() + c.outgoing.len() + c.learners.len()).saturating_mul(MEMBER_BYTES)
+            Payload::Configuration(Configuration { voters, outgoing, learners }) => {
+                (voters.len() + outgoing.len() + learners.len()).saturating_mul(MEMBER_BYTES)
             }
         };
         FRAME_BYTES + payload

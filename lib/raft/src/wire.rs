@@ -26,8 +26,54 @@ pub const WIRE_VERSION: u8 = 1;
 pub const SET_MEMBERS_MAX: usize = 1024;
 /// Entries in one message or write.
 pub const ENTRIES_MAX: usize = 1 << 20;
-/// The version, and the kind that is reserved for the messages of a recovery.
-const RECOVERY_PREFIX: [u8; 2] = [WIRE_VERSION, 14];
+/// The bytes with which a message of a recovery begins, as a [`PeerMessage`].
+const RECOVERY_PREFIX: [u8; 2] = [WIRE_VERSION, message_tag::RECOVERY];
+
+/// The byte after the version of a [`Message`].
+mod message_tag {
+    pub const VOTE: u8 = 0;
+    pub const VOTED: u8 = 1;
+    pub const APPEND: u8 = 2;
+    pub const APPENDED: u8 = 3;
+    pub const REJECTED: u8 = 4;
+    pub const HEARTBEAT: u8 = 5;
+    pub const ALIVE: u8 = 6;
+    pub const COMMITTED: u8 = 7;
+    pub const READ_REQUEST: u8 = 8;
+    pub const READ_ANSWER: u8 = 9;
+    pub const SNAPSHOT: u8 = 10;
+    pub const SNAPSHOT_PROGRESS: u8 = 11;
+    pub const TIMEOUT_NOW: u8 = 12;
+    pub const OUTDATED: u8 = 13;
+    /// Reserved: a whole message of a recovery follows.
+    pub const RECOVERY: u8 = 14;
+}
+
+/// The byte after the version of a [`RecoveryMessage`].
+mod recovery_tag {
+    pub const REQUEST: u8 = 0;
+    pub const BARRIER: u8 = 1;
+}
+
+/// The byte after the version of a [`Write`].
+mod write_tag {
+    pub const VOTE: u8 = 0;
+    pub const APPEND: u8 = 1;
+    pub const BASE: u8 = 2;
+    pub const RESET: u8 = 3;
+}
+
+/// The byte after the term and the index of an [`Entry`].
+mod payload_tag {
+    pub const NOOP: u8 = 0;
+    pub const COMMAND: u8 = 1;
+    pub const CONFIGURATION: u8 = 2;
+}
+
+/// The bits of a varint's byte that carry a part of the number. The lowest part comes first.
+const VARINT_DIGITS: u8 = 0x7f;
+/// The bit of a varint's byte which says that another byte follows.
+const VARINT_CONTINUES: u8 = 0x80;
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,12 +174,12 @@ pub fn encode_recovery_message(message: &RecoveryMessage, out: &mut impl BufMut)
     out.put_u8(WIRE_VERSION);
     match *message {
         RecoveryMessage::Request { term, nonce } => {
-            out.put_u8(0);
+            out.put_u8(recovery_tag::REQUEST);
             put_number(out, term.0);
             put_number(out, nonce);
         }
         RecoveryMessage::Barrier { nonce, entry } => {
-            out.put_u8(1);
+            out.put_u8(recovery_tag::BARRIER);
             put_number(out, nonce);
             put_entry_id(out, entry);
         }
@@ -147,8 +193,12 @@ pub fn encode_recovery_message(message: &RecoveryMessage, out: &mut impl BufMut)
 pub fn decode_recovery_message(bytes: Bytes) -> Result<RecoveryMessage, WireError> {
     let mut input = Input::versioned(bytes)?;
     let message = match input.byte()? {
-        0 => RecoveryMessage::Request { term: Term(input.number()?), nonce: input.number()? },
-        1 => RecoveryMessage::Barrier { nonce: input.number()?, entry: input.entry_id()? },
+        recovery_tag::REQUEST => {
+            RecoveryMessage::Request { term: Term(input.number()?), nonce: input.number()? }
+        }
+        recovery_tag::BARRIER => {
+            RecoveryMessage::Barrier { nonce: input.number()?, entry: input.entry_id()? }
+        }
         kind => return Err(WireError::Unknown(kind)),
     };
     input.end()?;
@@ -184,7 +234,7 @@ pub fn encode_write(write: &Write, out: &mut impl BufMut) {
     out.put_u8(WIRE_VERSION);
     match write {
         Write::Vote { term, vote } => {
-            out.put_u8(0);
+            out.put_u8(write_tag::VOTE);
             put_number(out, term.0);
             out.put_u8(flags(vote.is_some(), false));
             if let Some(node) = vote {
@@ -192,15 +242,15 @@ pub fn encode_write(write: &Write, out: &mut impl BufMut) {
             }
         }
         Write::Append(entries) => {
-            out.put_u8(1);
+            out.put_u8(write_tag::APPEND);
             put_entries(out, entries);
         }
         Write::Base(point) => {
-            out.put_u8(2);
+            out.put_u8(write_tag::BASE);
             put_point(out, point);
         }
         Write::Reset(point) => {
-            out.put_u8(3);
+            out.put_u8(write_tag::RESET);
             put_point(out, point);
         }
     }
@@ -213,15 +263,15 @@ pub fn encode_write(write: &Write, out: &mut impl BufMut) {
 pub fn decode_write(bytes: Bytes) -> Result<Write, WireError> {
     let mut input = Input::versioned(bytes)?;
     let write = match input.byte()? {
-        0 => {
+        write_tag::VOTE => {
             let term = Term(input.number()?);
             let (voted, _) = input.flags()?;
             let vote = if voted { Some(NodeId(input.number()?)) } else { None };
             Write::Vote { term, vote }
         }
-        1 => Write::Append(input.entries()?),
-        2 => Write::Base(input.point()?),
-        3 => Write::Reset(input.point()?),
+        write_tag::APPEND => Write::Append(input.entries()?),
+        write_tag::BASE => Write::Base(input.point()?),
+        write_tag::RESET => Write::Reset(input.point()?),
         kind => return Err(WireError::Unknown(kind)),
     };
     input.end()?;
@@ -232,13 +282,13 @@ pub fn decode_write(bytes: Bytes) -> Result<Write, WireError> {
 pub fn put_entry(out: &mut impl BufMut, entry: &Entry) {
     put_entry_id(out, entry.id());
     match &entry.payload {
-        Payload::Noop => out.put_u8(0),
+        Payload::Noop => out.put_u8(payload_tag::NOOP),
         Payload::Command(bytes) => {
-            out.put_u8(1);
+            out.put_u8(payload_tag::COMMAND);
             put_bytes(out, bytes);
         }
         Payload::Configuration(configuration) => {
-            out.put_u8(2);
+            out.put_u8(payload_tag::CONFIGURATION);
             put_configuration(out, configuration);
         }
     }
@@ -246,31 +296,31 @@ pub fn put_entry(out: &mut impl BufMut, entry: &Entry) {
 
 fn message_kind(message: &Message) -> u8 {
     match message {
-        Message::Vote { .. } => 0,
-        Message::Voted { .. } => 1,
-        Message::Append { .. } => 2,
-        Message::Appended { .. } => 3,
-        Message::Rejected { .. } => 4,
-        Message::Heartbeat { .. } => 5,
-        Message::Alive { .. } => 6,
-        Message::Committed { .. } => 7,
-        Message::ReadRequest { .. } => 8,
-        Message::ReadAnswer { .. } => 9,
-        Message::Snapshot { .. } => 10,
-        Message::SnapshotProgress { .. } => 11,
-        Message::TimeoutNow { .. } => 12,
-        Message::Outdated { .. } => 13,
+        Message::Vote { .. } => message_tag::VOTE,
+        Message::Voted { .. } => message_tag::VOTED,
+        Message::Append { .. } => message_tag::APPEND,
+        Message::Appended { .. } => message_tag::APPENDED,
+        Message::Rejected { .. } => message_tag::REJECTED,
+        Message::Heartbeat { .. } => message_tag::HEARTBEAT,
+        Message::Alive { .. } => message_tag::ALIVE,
+        Message::Committed { .. } => message_tag::COMMITTED,
+        Message::ReadRequest { .. } => message_tag::READ_REQUEST,
+        Message::ReadAnswer { .. } => message_tag::READ_ANSWER,
+        Message::Snapshot { .. } => message_tag::SNAPSHOT,
+        Message::SnapshotProgress { .. } => message_tag::SNAPSHOT_PROGRESS,
+        Message::TimeoutNow { .. } => message_tag::TIMEOUT_NOW,
+        Message::Outdated { .. } => message_tag::OUTDATED,
     }
 }
 
+/// Two flags in the lowest bits of one byte.
 fn flags(first: bool, second: bool) -> u8 {
     u8::from(first) | u8::from(second) << 1
 }
 
 fn put_number(out: &mut impl BufMut, mut number: u64) {
-    while number >= 0x80 {
-        // The cast keeps the low seven bits.
-        out.put_u8((number & 0x7f) as u8 | 0x80);
+    while number > u64::from(VARINT_DIGITS) {
+        out.put_u8((number as u8 & VARINT_DIGITS) | VARINT_CONTINUES);
         number >>= 7;
     }
     out.put_u8(number as u8);
@@ -332,40 +382,47 @@ impl Input {
 
     fn message(&mut self, kind: u8, term: Term) -> Result<Message, WireError> {
         Ok(match kind {
-            0 => {
+            message_tag::VOTE => {
                 let last = self.entry_id()?;
                 let (pre, transfer) = self.flags()?;
                 Message::Vote { term, last, pre, transfer }
             }
-            1 => {
+            message_tag::VOTED => {
                 let ballot = Term(self.number()?);
                 let (pre, granted) = self.flags()?;
                 Message::Voted { term, ballot, pre, granted }
             }
-            2 => {
+            message_tag::APPEND => {
                 let previous = self.entry_id()?;
                 let commit = self.index()?;
                 Message::Append { term, previous, commit, entries: self.entries()? }
             }
-            3 => Message::Appended { term, matched: self.index()? },
-            4 => Message::Rejected { term, previous: self.index()?, hint: self.entry_id()? },
-            5 => {
-                let (commit, round) = (self.index()?, self.number()?);
+            message_tag::APPENDED => Message::Appended { term, matched: self.index()? },
+            message_tag::REJECTED => {
+                Message::Rejected { term, previous: self.index()?, hint: self.entry_id()? }
+            }
+            message_tag::HEARTBEAT => {
+                let commit = self.index()?;
+                let round = self.number()?;
                 let (quiesce, _) = self.flags()?;
                 Message::Heartbeat { term, commit, round, quiesce }
             }
-            6 => Message::Alive { term, round: self.number()? },
-            7 => Message::Committed { term, commit: self.index()? },
-            8 => Message::ReadRequest { term, token: self.number()? },
-            9 => Message::ReadAnswer { term, token: self.number()?, index: self.index()? },
-            10 => {
+            message_tag::ALIVE => Message::Alive { term, round: self.number()? },
+            message_tag::COMMITTED => Message::Committed { term, commit: self.index()? },
+            message_tag::READ_REQUEST => Message::ReadRequest { term, token: self.number()? },
+            message_tag::READ_ANSWER => {
+                Message::ReadAnswer { term, token: self.number()?, index: self.index()? }
+            }
+            message_tag::SNAPSHOT => {
                 let point = self.point()?;
                 let chunk = Chunk { cursor: self.bytes()?, next: self.optional()?, data: self.bytes()? };
                 Message::Snapshot { term, point, chunk }
             }
-            11 => Message::SnapshotProgress { term, index: self.index()?, next: self.optional()? },
-            12 => Message::TimeoutNow { term },
-            13 => Message::Outdated { term },
+            message_tag::SNAPSHOT_PROGRESS => {
+                Message::SnapshotProgress { term, index: self.index()?, next: self.optional()? }
+            }
+            message_tag::TIMEOUT_NOW => Message::TimeoutNow { term },
+            message_tag::OUTDATED => Message::Outdated { term },
             other => return Err(WireError::Unknown(other)),
         })
     }
@@ -385,12 +442,13 @@ impl Input {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
-            let bits = u64::from(byte & 0x7f);
+            let bits = u64::from(byte & VARINT_DIGITS);
+            // Only one bit of the tenth byte fits.
             if shift == 63 && bits > 1 {
                 return Err(WireError::TooLarge);
             }
             number |= bits << shift;
-            if byte & 0x80 == 0 {
+            if byte & VARINT_CONTINUES == 0 {
                 return Ok(number);
             }
         }
@@ -444,9 +502,9 @@ impl Input {
     fn entry(&mut self) -> Result<Entry, WireError> {
         let EntryId { term, index } = self.entry_id()?;
         let payload = match self.byte()? {
-            0 => Payload::Noop,
-            1 => Payload::Command(self.bytes()?),
-            2 => Payload::Configuration(self.configuration()?),
+            payload_tag::NOOP => Payload::Noop,
+            payload_tag::COMMAND => Payload::Command(self.bytes()?),
+            payload_tag::CONFIGURATION => Payload::Configuration(self.configuration()?),
             other => return Err(WireError::Unknown(other)),
         };
         Ok(Entry { term, index, payload })

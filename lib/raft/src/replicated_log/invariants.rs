@@ -123,8 +123,16 @@ impl<H> Histories<H> {
     ) -> Result<(), BrokenInvariant> {
         match seen {
             Observed::Restart { .. } => self.log.started(node, Slot(0)),
-            Observed::Event(event) => self.reports.extend(L::report(event).map(|report| (node, report))),
-            _ => self.reports.drain(..).try_for_each(|(node, report)| self.log.report(node, &report))?,
+            Observed::Event(event) => {
+                if let Some(report) = L::report(event) {
+                    self.reports.push((node, report));
+                }
+            }
+            _ => {
+                for (node, report) in self.reports.drain(..) {
+                    self.log.report(node, &report)?;
+                }
+            }
         }
         Ok(())
     }

@@ -23,9 +23,10 @@ impl ReplicatedLog for Raft {
 
     /// The state stays with the node's worker.
     fn compact(&self, slot: Slot, _: &Bytes) -> Option<Command> {
-        let (index, log) = (Index(slot.0), self.log());
-        let configuration = log.configuration_at(index).clone();
-        Some(Command::Compact(SnapshotMeta { index, term: log.term(index)?, configuration }))
+        let index = Index(slot.0);
+        let term = self.log().term(index)?;
+        let configuration = self.log().configuration_at(index).clone();
+        Some(Command::Compact(SnapshotMeta { index, term, configuration }))
     }
 
     fn answer(reply: &Reply) -> Answer {
