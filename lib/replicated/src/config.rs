@@ -1,6 +1,7 @@
 //! [`Config`]: the settings of a node, and its start.
 
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::{Error, Replicated, StateMachine};
 
 const NUMBER_MAX: u32 = 999_999_999;
 const FOUNDERS_MAX: u32 = 64;
+const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3600);
 
 /// The settings of a node. One without data joins the group that its seeds belong to.
 #[derive(Clone)]
@@ -104,17 +106,25 @@ impl Config {
         let new = NodeId(u64::from(self.number) * IDS_PER_NUMBER + random);
         self.run = self.run.with_id(synod_run::saved_id(&self.data).unwrap_or(new));
         self.check().map_err(Error::Start)?;
-        let (member, state) = (Member::new(self.run.id(), self.settings), Arc::new(RwLock::new(Some(state))));
+
+        let member = Member::new(self.run.id(), self.settings);
+        let state = Arc::new(RwLock::new(Some(state)));
         let replica = Replica::new(Arc::clone(&state), Directory(self.data.clone()));
         let node =
             self.run.start_with_worker(member, replica).map_err(|error| Error::Start(error.to_string()))?;
         let node = Replicated { node, state, timeout: self.timeout };
+
         let loaded = node.node.events().wait(Duration::MAX).map_err(|error| node.explain(error))?;
-        loaded.map(|()| node).map_err(|reason| Error::Start(format!("{}: {reason}", self.data.display())))
+        match loaded {
+            Ok(()) => Ok(node),
+            Err(reason) => Err(Error::Start(format!("{}: {reason}", self.data.display()))),
+        }
     }
 
     fn check(&self) -> Result<(), String> {
-        let (expected, found, timeout) = (self.number, number(self.run.id()), self.settings.election_timeout);
+        let expected = self.number;
+        let found = number(self.run.id());
+        let timeout = self.settings.election_timeout;
         if !(1..=NUMBER_MAX).contains(&expected) {
             Err(format!("expected a member's number from 1 to {NUMBER_MAX}, found {expected}"))
         } else if expected != found {
@@ -124,7 +134,7 @@ impl Config {
             ))
         } else if self.settings.founders > FOUNDERS_MAX {
             Err(format!("expected at most {FOUNDERS_MAX} founders, found {}", self.settings.founders))
-        } else if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&timeout) {
+        } else if !ELECTION_TIMEOUTS.contains(&timeout) {
             Err(format!("expected an election timeout from 10 ms to an hour, found {timeout:?}"))
         } else {
             Ok(())

@@ -9,7 +9,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// `None` if the value refuses to be serialized.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     let mut digest = Digest::default();
-    value.serialize(&mut digest).ok().map(|()| digest.sum)
+    value.serialize(&mut digest).ok()?;
+    Some(digest.sum)
 }
 
 #[derive(Default)]
@@ -19,20 +20,26 @@ struct Digest {
 
 type Done = Result<(), fmt::Error>;
 
+/// It is odd, so a multiplication by it loses no bit.
+const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+
 impl Digest {
     /// Each step is a bijection of the sum, so one changed word always changes the digest.
     fn word(&mut self, word: u64) -> Done {
-        self.sum = (self.sum.rotate_left(23) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(1);
+        self.sum = (self.sum.rotate_left(23) ^ word).wrapping_mul(MULTIPLIER).wrapping_add(1);
         Ok(())
     }
 
     fn begin(&mut self, word: u64) -> Result<&mut Self, fmt::Error> {
-        self.word(word).map(|()| self)
+        self.word(word)?;
+        Ok(self)
     }
 
     fn unordered(&mut self, items: impl IntoIterator<Item: Serialize>) -> Done {
         let mut total = Unordered { outer: self, total: 0, key: 0 };
-        items.into_iter().try_for_each(|item| total.add(0, &item))?;
+        for item in items {
+            total.add(0, &item)?;
+        }
         ser::SerializeMap::end(total)
     }
 }
@@ -132,9 +139,12 @@ impl<'a> ser::Serializer for &'a mut Digest {
         if name.ends_with("HashSet") || name.ends_with("BinaryHeap") {
             return self.unordered(items);
         }
-        let count =
-            items.into_iter().try_fold(0, |count, item| item.serialize(&mut *self).map(|()| count + 1));
-        self.word(count?)
+        let mut count = 0;
+        for item in items {
+            item.serialize(&mut *self)?;
+            count += 1;
+        }
+        self.word(count)
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Done {
@@ -172,12 +182,14 @@ in_order! {
 struct Unordered<'a> {
     outer: &'a mut Digest,
     total: u64,
+    /// The digest of the key whose value comes next.
     key: u64,
 }
 
 impl Unordered<'_> {
     fn add(&mut self, key: u64, value: &(impl Serialize + ?Sized)) -> Done {
-        let item = xxh3_64_with_seed(&digest(value).ok_or(fmt::Error)?.to_le_bytes(), key);
+        let value = digest(value).ok_or(fmt::Error)?;
+        let item = xxh3_64_with_seed(&value.to_le_bytes(), key);
         self.total = self.total.wrapping_add(item);
         Ok(())
     }
@@ -188,7 +200,8 @@ impl ser::SerializeMap for Unordered<'_> {
     type Error = fmt::Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Done {
-        digest(key).map(|key| self.key = key).ok_or(fmt::Error)
+        self.key = digest(key).ok_or(fmt::Error)?;
+        Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Done {

@@ -44,6 +44,39 @@ pub struct Status {
     pub problems: Vec<Problem>,
 }
 
+impl Status {
+    /// Joins the member's view with what the runtime knows: the versions that it has `heard`, and
+    /// its warnings.
+    fn of<S: StateMachine>(
+        member: &Member<S>,
+        heard: &BTreeMap<NodeId, u32>,
+        mut warnings: BTreeSet<Warning>,
+    ) -> Result<Status, Error> {
+        if let Some(reason) = &member.ending {
+            return Err(Error::Stopped(reason.clone()));
+        }
+        let members = member.shown_members().cloned().unwrap_or_default();
+        let others = members.members().filter(|id| *id != member.me);
+        let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
+
+        // Messages for a replaced disk stay in their queue for a while.
+        let is_former = |peer: NodeId| member.is_ready && !members.members().any(|id| id == peer);
+        warnings.retain(|warning| !matches!(warning, Warning::Unreachable(peer) if is_former(*peer)));
+        let mut problems = member.problems();
+        problems.extend(warnings.into_iter().map(Problem::Runtime));
+
+        Ok(Status {
+            is_ready: member.is_ready && member.leader.is_some(),
+            leader: member.leader.map(number),
+            term: member.term(),
+            voters: members.voters.into_iter().map(number).collect(),
+            learners: members.learners.into_iter().map(number).collect(),
+            versions,
+            problems,
+        })
+    }
+}
+
 impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// Applies a command at all nodes, and blocks until its output is there.
     ///
@@ -114,7 +147,10 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     fn change(&self, change: Change, member: u32) -> Result<(), Error> {
         // The members that this node knows may be old.
         self.ask(Command::Read, self.timeout)?;
-        self.ask(Command::Change(change, member, self.timeout.min(CHANGE_TIME_MAX)), Duration::MAX).map(drop)
+        let limit = self.timeout.min(CHANGE_TIME_MAX);
+        // The member answers by itself when the limit has passed.
+        self.ask(Command::Change(change, member, limit), Duration::MAX)?;
+        Ok(())
     }
 
     /// The node's view of its group, and its problems. The crate prints nothing itself.
@@ -122,29 +158,9 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     /// # Errors
     /// [`Error::Stopped`].
     pub fn status(&self) -> Result<Status, Error> {
-        let (heard, mut warnings) = (self.node.versions(), self.node.warnings());
-        let status = self.node.inspect(move |member| {
-            let members = member.shown_members().cloned().unwrap_or_default();
-            let others = members.members().filter(|id| *id != member.me);
-            let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
-            // Messages for a replaced disk stay in their queue for a while.
-            let is_former = |peer: NodeId| member.is_ready && !members.members().any(|id| id == peer);
-            warnings.retain(|warning| !matches!(warning, Warning::Unreachable(peer) if is_former(*peer)));
-            let status = Status {
-                is_ready: member.is_ready && member.leader.is_some(),
-                leader: member.leader.map(number),
-                term: member.term(),
-                voters: members.voters.into_iter().map(number).collect(),
-                learners: members.learners.into_iter().map(number).collect(),
-                versions,
-                problems: member
-                    .problems()
-                    .into_iter()
-                    .chain(warnings.into_iter().map(Problem::Runtime))
-                    .collect(),
-            };
-            member.ending.clone().map_or(Ok(status), |reason| Err(Error::Stopped(reason)))
-        });
+        let versions = self.node.versions();
+        let warnings = self.node.warnings();
+        let status = self.node.inspect(move |member| Status::of(member, &versions, warnings));
         status.map_err(|error| self.explain(error))?
     }
 
@@ -173,9 +189,10 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     pub(crate) fn explain(&self, error: synod_run::Error) -> Error {
         match error {
             synod_run::Error::Overloaded => replicated::Error::Overloaded.into(),
-            synod_run::Error::TimedOut(limit) => {
-                self.status().map_or_else(|stopped| stopped, |status| Error::TimedOut(limit, status.problems))
-            }
+            synod_run::Error::TimedOut(limit) => match self.status() {
+                Ok(status) => Error::TimedOut(limit, status.problems),
+                Err(stopped) => stopped,
+            },
             synod_run::Error::Stopped(reason) => Error::Stopped(reason),
             error => Error::Stopped(error.to_string()),
         }

@@ -40,12 +40,20 @@ pub(crate) struct Replica<S, A: Archive> {
 
 impl<S: StateMachine, A: Archive> Replica<S, A> {
     pub(crate) fn new(state: Shared<S>, archive: A) -> Self {
-        let (header, served) = Default::default();
-        Replica { state, header, session: 0, archive, saved: None, served, receiving: None }
+        Replica {
+            state,
+            header: Header::default(),
+            session: 0,
+            archive,
+            saved: None,
+            served: BTreeMap::new(),
+            receiving: None,
+        }
     }
 
     fn load(&mut self, base: Option<SnapshotMeta>, pieces: Vec<Piece>) -> io::Result<Option<Saved>> {
-        [OWN, RECEIVED].into_iter().for_each(|draft| self.archive.discard(draft));
+        self.archive.discard(OWN);
+        self.archive.discard(RECEIVED);
         if let Some(mut file) = self.archive.open()? {
             let bytes = snapshot::verify(&mut file)?;
             self.replace_state(&mut file, bytes)?;
@@ -57,8 +65,12 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             *write(&self.state) = Some(state);
             self.save(base.clone())?;
         }
-        let (has_snapshot, index) = (self.saved.is_some(), self.header.point.index);
-        if base.map_or(has_snapshot, |base| index < base.index) {
+
+        let fits_log = match base {
+            Some(base) => self.header.point.index >= base.index,
+            None => self.saved.is_none(),
+        };
+        if !fits_log {
             let advice = "let the node join again on an empty directory";
             return Err(io::Error::other(format!("it is missing, or does not belong to the log; {advice}")));
         }
@@ -70,12 +82,14 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         let mut state = write(&self.state);
         *state = None;
         let (header, new) = snapshot::decode(file)?;
-        (self.header, *state) = (header, Some(new));
+        self.header = header;
+        *state = Some(new);
         Ok(self.saved.insert(Saved(self.header.point.clone(), bytes)).clone())
     }
 
     fn apply(&mut self, entries: Vec<Entry>, mark: Option<Index>) -> Done<S::Output> {
-        let (mut outputs, mut taken) = (Vec::new(), None);
+        let mut outputs = Vec::new();
+        let mut taken = None;
         for Entry { index, payload, .. } in entries {
             // A received snapshot may have overtaken these entries.
             if index <= self.header.applied {
@@ -84,10 +98,12 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             let expected = self.header.applied.next();
             assert!(index == expected, "expected the entry at {expected}, found that at {index}");
             self.header.applied = index;
-            match payload {
-                _ if mark == Some(index) => taken = digest(&*read(&self.state)).map(|digest| (index, digest)),
-                Payload::Command(batch) if !batch.is_empty() => outputs.extend(self.apply_batch(&batch)),
-                _ => {}
+            if mark == Some(index) {
+                taken = digest(&*read(&self.state)).map(|digest| (index, digest));
+            } else if let Payload::Command(batch) = payload
+                && !batch.is_empty()
+            {
+                outputs.extend(self.apply_batch(&batch));
             }
         }
         Done::Applied { index: self.header.applied, outputs, digest: taken }
@@ -131,10 +147,9 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             let opened = self.saved.clone().zip(self.archive.open()?);
             self.served.insert(peer, opened.ok_or(io::ErrorKind::NotFound)?);
         }
-        let Some(((Saved(point, bytes), file), offset)) = self.served.get_mut(&peer).zip(offset(&cursor))
-        else {
-            return Ok(raft::Done::Unreadable { peer });
-        };
+        let unreadable = Ok(raft::Done::Unreadable { peer });
+        let Some((Saved(point, bytes), file)) = self.served.get_mut(&peer) else { return unreadable };
+        let Some(offset) = offset(&cursor) else { return unreadable };
         let data = snapshot::read_at(file, offset, CHUNK_BYTES)?;
         let end = offset.saturating_add(CHUNK_BYTES);
         let next = (end < *bytes).then(|| Bytes::copy_from_slice(&end.to_be_bytes()));
@@ -146,9 +161,10 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         if cursor.is_empty() {
             self.receiving = Some(Draft::new(self.archive.create(RECEIVED)?));
         }
-        let draft = self.receiving.take().filter(|draft| offset(cursor) == Some(draft.bytes));
-        let mut draft =
-            draft.ok_or_else(|| io::Error::other("a part of the leader's snapshot is missing"))?;
+        let mut draft = match self.receiving.take() {
+            Some(draft) if offset(cursor) == Some(draft.bytes) => draft,
+            _ => return Err(io::Error::other("a part of the leader's snapshot is missing")),
+        };
         draft.write_all(data)?;
         if next.is_some() {
             self.receiving = Some(draft);
@@ -158,22 +174,38 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             return Err(io::Error::other("the leader's snapshot is damaged; hand over the leadership"));
         }
         // From here on the state is gone, so a failure must stop the node.
-        let saved = self.replace_state(&mut draft.file, draft.bytes);
-        let published = saved.and_then(|saved| self.archive.publish(RECEIVED, draft.file).map(|()| saved));
-        Ok(Some(published.unwrap_or_else(|error| panic!("cannot use the leader's snapshot: {error}"))))
+        match self.adopt(draft) {
+            Ok(saved) => Ok(Some(saved)),
+            Err(error) => panic!("cannot use the leader's snapshot: {error}"),
+        }
+    }
+
+    /// Makes a received snapshot the state, and the one that a start loads.
+    fn adopt(&mut self, mut draft: Draft<A>) -> io::Result<Saved> {
+        let saved = self.replace_state(&mut draft.file, draft.bytes)?;
+        self.archive.publish(RECEIVED, draft.file)?;
+        Ok(saved)
     }
 
     fn serve_raft(&mut self, job: raft::Job, out: &mut Output<Member<S>>) {
         let done = match job {
-            raft::Job::Release { peer } => return drop(self.served.remove(&peer)),
-            raft::Job::Read { peer, cursor, .. } => self.read_chunk(peer, cursor).unwrap_or_else(|error| {
-                out.done(Done::TransferFailed(error.to_string()));
-                raft::Done::Unreadable { peer }
-            }),
+            raft::Job::Release { peer } => {
+                self.served.remove(&peer);
+                return;
+            }
+            raft::Job::Read { peer, cursor, .. } => match self.read_chunk(peer, cursor) {
+                Ok(done) => done,
+                Err(error) => {
+                    out.done(Done::TransferFailed(error.to_string()));
+                    raft::Done::Unreadable { peer }
+                }
+            },
             raft::Job::Install { point, chunk, .. } => match self.install(&chunk) {
                 Ok(saved) => {
-                    let batches = self.header.sessions.get(&self.session).copied().unwrap_or(0);
-                    out.done.extend(saved.map(|saved| Done::Received(saved, batches)));
+                    if let Some(saved) = saved {
+                        let batches = self.header.sessions.get(&self.session).copied().unwrap_or(0);
+                        out.done(Done::Received(saved, batches));
+                    }
                     raft::Done::Installed { point, next: chunk.next }
                 }
                 Err(error) => {

@@ -108,6 +108,7 @@ impl<A: Archive> Draft<A> {
     }
 }
 
+/// The CRC-32 of any bytes that end with their own CRC-32.
 const RESIDUE: u32 = 0x2144_df1c;
 
 impl<A: Archive> Write for Draft<A> {
@@ -136,7 +137,8 @@ fn causes(error: impl std::error::Error + 'static) -> io::Error {
 /// Checks the checksum of a file. Returns its length.
 pub(crate) fn verify(file: &mut (impl Read + Seek)) -> io::Result<u64> {
     file.rewind()?;
-    let (mut sum, mut buffer) = (crc32fast::Hasher::new(), vec![0; BUFFER_BYTES]);
+    let mut sum = crc32fast::Hasher::new();
+    let mut buffer = vec![0; BUFFER_BYTES];
     while let length @ 1.. = file.read(&mut buffer)? {
         sum.update(&buffer[..length]);
     }

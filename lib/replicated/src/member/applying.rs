@@ -27,17 +27,22 @@ const READS_MAX: usize = 65_536;
 #[derive(Default)]
 pub(super) struct Backlog {
     entries: VecDeque<Entry>,
+    /// The size of `entries`.
     bytes: usize,
+    /// The jobs with entries that the replica has not finished.
     jobs: usize,
-    /// The last entry that was given to the replica, and the last that it has applied.
+    /// The last entry that was given to the replica.
     given: Index,
+    /// The last entry that the replica has applied.
     applied: Index,
-    /// The bytes that were given since the last snapshot began, and the size of that one.
+    /// The bytes that were given since the last snapshot began.
     logged_bytes: u64,
+    /// The size of the last snapshot.
     pub snapshot_bytes: u64,
     is_saving: bool,
-    /// Why the last snapshot was not saved, and why the last one was not sent or received.
+    /// Why the last snapshot was not saved.
     pub failure: Option<String>,
+    /// Why the last snapshot was not sent or received.
     pub transfer_failure: Option<String>,
 }
 
@@ -45,7 +50,10 @@ impl Backlog {
     /// The state includes this index, which no entry in the backlog follows yet.
     pub(super) fn begin_at(&mut self, index: Index) {
         self.entries.clear();
-        (self.bytes, self.logged_bytes, self.given, self.applied) = (0, 0, index, index);
+        self.bytes = 0;
+        self.logged_bytes = 0;
+        self.given = index;
+        self.applied = index;
     }
 
     pub(super) fn take(&mut self, event: raft::Event) {
@@ -67,10 +75,21 @@ impl Backlog {
         self.entries.is_empty() && !self.is_saving
     }
 
+    /// Notes a new snapshot of this size, which makes the failures of earlier ones obsolete.
+    fn note_snapshot(&mut self, bytes: u64) {
+        self.snapshot_bytes = bytes;
+        self.failure = None;
+        self.transfer_failure = None;
+    }
+
     fn next_job(&mut self) -> Vec<Entry> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        while let Some(entry) = self.entries.pop_front_if(|_| bytes < JOB_BYTES_MAX) {
-            (self.given, bytes) = (entry.index, bytes + entry.bytes());
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        while bytes < JOB_BYTES_MAX
+            && let Some(entry) = self.entries.pop_front()
+        {
+            self.given = entry.index;
+            bytes += entry.bytes();
             entries.push(entry);
         }
         self.bytes -= bytes;
@@ -84,10 +103,13 @@ impl Backlog {
 #[derive(Default)]
 pub(super) struct Reads {
     waiting: Vec<RequestId>,
-    /// The reads whose index Raft was asked for, and the number of such questions.
+    /// The reads whose index Raft was asked for.
     asked: Vec<RequestId>,
+    /// The number of such questions, which is also the id of the last one.
     questions: u64,
+    /// The reads that wait until the replica has applied their index.
     indexed: VecDeque<(Index, Vec<RequestId>)>,
+    /// The number of reads in all three stages.
     count: usize,
     /// Whether Raft has refused a question, so that the next waits for a tick or a new leader.
     pub is_paused: bool,
@@ -105,10 +127,12 @@ impl Reads {
 
     /// The id of the next question, if one is due.
     pub(super) fn due(&mut self) -> Option<RequestId> {
-        (self.asked.is_empty() && !self.waiting.is_empty() && !self.is_paused).then(|| {
-            (self.asked, self.questions) = (take(&mut self.waiting), self.questions + 1);
-            RequestId(self.questions)
-        })
+        if !self.asked.is_empty() || self.waiting.is_empty() || self.is_paused {
+            return None;
+        }
+        self.asked = take(&mut self.waiting);
+        self.questions += 1;
+        Some(RequestId(self.questions))
     }
 
     pub(super) fn answered(&mut self, id: RequestId, reply: &raft::Reply) {
@@ -135,35 +159,41 @@ pub(super) fn is_mark(entry: &Entry) -> bool {
 impl<S: StateMachine> Member<S> {
     /// Gives the replica its next jobs, and answers the reads that it has caught up with.
     pub(super) fn give_jobs(&mut self, fx: &mut Fx<'_, S>) {
-        let (backlog, Some(raft)) = (&mut self.backlog, &self.raft) else { return };
+        let Some(raft) = &self.raft else { return };
+        let backlog = &mut self.backlog;
         while backlog.jobs < JOBS_MAX && !backlog.entries.is_empty() {
             let entries = backlog.next_job();
             // A digest takes long, and only the latest one is compared.
-            let mark = entries.iter().rfind(|entry| is_mark(entry));
-            let mark = mark.filter(|_| !backlog.entries.iter().any(is_mark)).map(|entry| entry.index);
+            let mut mark = entries.iter().rfind(|entry| is_mark(entry)).map(|entry| entry.index);
+            if mark.is_some() && backlog.entries.iter().any(is_mark) {
+                mark = None;
+            }
             self.comparison.is_due = !entries.last().is_some_and(is_mark);
             fx.work(Job::Apply(entries, mark));
         }
+
         let least = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
         // A start refuses a snapshot beside an empty log.
         if backlog.logged_bytes > least && !backlog.is_saving && raft.durable_index() > Index(0) {
-            let (index, log) = (backlog.given, raft.log());
+            let index = backlog.given;
+            let log = raft.log();
             let term = log.term(index).expect("expected that the log begins before the last applied entry");
-            (backlog.logged_bytes, backlog.is_saving) = (0, true);
-            fx.work(Job::Save(SnapshotMeta {
-                index,
-                term,
-                configuration: log.configuration_at(index).clone(),
-            }));
+            let configuration = log.configuration_at(index).clone();
+            backlog.logged_bytes = 0;
+            backlog.is_saving = true;
+            fx.work(Job::Save(SnapshotMeta { index, term, configuration }));
         }
         while let Some((_, ids)) = self.reads.indexed.pop_front_if(|(index, _)| *index <= backlog.applied) {
             self.reads.count -= ids.len();
-            ids.into_iter().for_each(|id| fx.reply(id, Ok(None)));
+            for id in ids {
+                fx.reply(id, Ok(None));
+            }
         }
     }
 
     pub(super) fn on_done(&mut self, done: Done<S::Output>, fx: &mut Fx<'_, S>) {
-        let (backlog, session) = (&mut self.backlog, self.session.id());
+        let backlog = &mut self.backlog;
+        let session = self.session.id();
         match done {
             Done::Loaded(Ok(saved)) => {
                 backlog.snapshot_bytes = saved.as_ref().map_or(0, |Saved(_, bytes)| *bytes);
@@ -172,25 +202,36 @@ impl<S: StateMachine> Member<S> {
             }
             Done::Loaded(Err(reason)) => self.end(&reason, fx),
             Done::Applied { index, outputs, digest } => {
-                (backlog.jobs, backlog.applied) = (backlog.jobs - 1, backlog.applied.max(index));
+                backlog.jobs -= 1;
+                backlog.applied = backlog.applied.max(index);
                 for (number, outputs) in outputs {
-                    let replies = self.session.finish(session, number).into_iter().zip(outputs);
-                    replies.for_each(|(id, output)| fx.reply(id, Ok(Some(output))));
+                    let requests = self.session.finish(session, number);
+                    for (id, output) in requests.into_iter().zip(outputs) {
+                        fx.reply(id, Ok(Some(output)));
+                    }
                 }
-                digest.into_iter().for_each(|(index, digest)| self.comparison.note(None, index, digest));
+                if let Some((index, digest)) = digest {
+                    self.comparison.note(None, index, digest);
+                }
             }
-            Done::Saved(saved) => {
-                (backlog.is_saving, backlog.failure) = (false, saved.clone().err());
-                let Ok(Saved(point, bytes)) = saved else { return };
+            Done::Saved(Ok(Saved(point, bytes))) => {
                 fx.note("replicated.snapshots_taken", 1);
-                (backlog.snapshot_bytes, backlog.transfer_failure) = (bytes, None);
+                backlog.is_saving = false;
+                backlog.note_snapshot(bytes);
                 self.command_raft(raft::Command::Compact(point));
             }
+            Done::Saved(Err(reason)) => {
+                backlog.is_saving = false;
+                backlog.failure = Some(reason);
+            }
             Done::Received(Saved(_, bytes), batches) => {
-                (backlog.snapshot_bytes, backlog.failure, backlog.transfer_failure) = (bytes, None, None);
-                let lost = batches.checked_sub(1).map(|last| self.session.finish(session, last));
-                let error = Error::from(replicated::Error::OutputLost);
-                lost.into_iter().flatten().for_each(|id| fx.reply(id, Err(error.clone())));
+                backlog.note_snapshot(bytes);
+                // The snapshot includes these batches, but not their outputs.
+                if let Some(last) = batches.checked_sub(1) {
+                    for id in self.session.finish(session, last) {
+                        fx.reply(id, Err(replicated::Error::OutputLost.into()));
+                    }
+                }
             }
             Done::TransferFailed(reason) => backlog.transfer_failure = Some(reason),
             Done::Raft(done) => {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, RequestId};
-use synod_protocols::consensus::raft::{self, Configuration, Index, Raft};
+use synod_protocols::consensus::raft::{self, Configuration, Index, Progress, Raft};
 use synod_protocols::consensus::replicated;
 
 use super::{Body, Change, Fx, Member, number};
@@ -45,10 +45,16 @@ impl<S: StateMachine> Member<S> {
         self.raft.as_ref().filter(|raft| raft.is_established())
     }
 
-    /// Whether this node leads, and the member has answered lately.
+    /// Whether the member is this node, or has lately answered it as its leader.
     fn is_up(&self, now: Mono, member: NodeId) -> bool {
-        let progress = self.as_leader().and_then(|raft| raft.progress()?.get(&member));
-        member == self.me || progress.is_some_and(|it| now.since(it.heard) < self.settings.election_timeout)
+        let has_answered_lately =
+            |progress: &Progress| now.since(progress.heard) < self.settings.election_timeout;
+        member == self.me || self.progress_of(member).is_some_and(has_answered_lately)
+    }
+
+    /// This node's view of another member, if it leads.
+    fn progress_of(&self, member: NodeId) -> Option<&Progress> {
+        self.as_leader()?.progress()?.get(&member)
     }
 
     /// Whether another member with this node's number runs. It is not replaced then.
@@ -61,13 +67,11 @@ impl<S: StateMachine> Member<S> {
     /// A change that leaves no majority up would stop the group.
     fn configure(&mut self, now: Mono, voters: BTreeSet<NodeId>, learners: BTreeSet<NodeId>) {
         // A new leader counts every member as heard, so it must also have an acknowledgement.
-        let progress = self.as_leader().and_then(Raft::progress);
         let has_answered =
-            |voter| progress.and_then(|it| it.get(voter)).is_some_and(|it| it.matched > Index(0));
-        let up = voters
-            .iter()
-            .filter(|voter| **voter == self.me || self.is_up(now, **voter) && has_answered(voter));
-        if up.count() * 2 > voters.len() {
+            |voter| self.progress_of(voter).is_some_and(|progress| progress.matched > Index(0));
+        let counts = |voter| voter == self.me || (self.is_up(now, voter) && has_answered(voter));
+        let up = voters.iter().filter(|voter| counts(**voter)).count();
+        if up * 2 > voters.len() {
             self.command_raft(raft::Command::Configure { voters, learners });
         }
     }
@@ -82,12 +86,11 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn promote(&mut self, now: Mono) {
-        let Some((raft, progress)) = self.as_leader().and_then(|raft| Some((raft, raft.progress()?))) else {
-            return;
-        };
-        let (mut members, least) = (raft.configuration().clone(), self.changes.commit.max(Index(1)));
+        let Some(raft) = self.as_leader() else { return };
+        let mut members = raft.configuration().clone();
+        let least = self.changes.commit.max(Index(1));
         let has_caught_up = |learner: &NodeId| {
-            let has_entries = progress.get(learner).is_some_and(|progress| progress.matched >= least);
+            let has_entries = self.progress_of(*learner).is_some_and(|progress| progress.matched >= least);
             has_entries && self.is_up(now, *learner) && !self.has_twin(now, *learner, &members)
         };
         let Some(learner) = members.learners.iter().copied().find(has_caught_up) else { return };
@@ -101,12 +104,16 @@ impl<S: StateMachine> Member<S> {
     pub(super) fn make_change(&mut self, now: Mono, change: Change, target: NodeId) {
         let Some(mut members) = self.as_leader().map(|raft| raft.configuration().clone()) else { return };
         match change {
-            Change::Remove if members.voters.remove(&target) | members.learners.remove(&target) => {
-                self.configure(now, members.voters, members.learners);
+            Change::Remove => {
+                let was_voter = members.voters.remove(&target);
+                let was_learner = members.learners.remove(&target);
+                if was_voter || was_learner {
+                    self.configure(now, members.voters, members.learners);
+                }
             }
             // No command is taken during a transfer, so one that must fail is not begun.
             Change::Lead if self.is_up(now, target) => self.command_raft(raft::Command::Transfer(target)),
-            _ => {}
+            Change::Lead => {}
         }
     }
 
@@ -114,10 +121,15 @@ impl<S: StateMachine> Member<S> {
         &mut self,
         now: Mono,
         id: RequestId,
-        (change, number, limit): (Change, u32, Duration),
+        change: Change,
+        number: u32,
+        limit: Duration,
         fx: &mut Fx<'_, S>,
     ) -> Result<(), Error> {
-        let members = self.members().filter(|_| self.is_ready).ok_or(Error::NotChanged)?;
+        if !self.is_ready {
+            return Err(Error::NotChanged);
+        }
+        let members = self.members().ok_or(Error::NotChanged)?;
         let is_meant =
             |id: &NodeId| super::number(*id) == number && (change != Change::Lead || members.is_voter(*id));
         let targets: Vec<NodeId> = members.members().filter(is_meant).collect();
@@ -162,14 +174,20 @@ impl<S: StateMachine> Member<S> {
 
     /// Acts on this node's committed configuration and leader.
     pub(super) fn follow_members(&mut self, fx: &mut Fx<'_, S>) {
-        let (Some(raft), Some(charter)) = (&self.raft, &self.charter) else { return };
-        let (commit, members) = (raft.commit(), raft.log().configuration_at(raft.commit()));
+        let Some(raft) = &self.raft else { return };
+        let Some(charter) = &self.charter else { return };
+        let commit = raft.commit();
+        let members = raft.log().configuration_at(commit);
         let is_settled = charter.joined.is_some() && members.members().any(|member| member == self.me);
-        self.is_ready |= !members.is_joint() && members.is_voter(self.me);
+        if !members.is_joint() && members.is_voter(self.me) {
+            self.is_ready = true;
+        }
         let has_led = |request: &mut Request| {
             request.change == Change::Lead && raft.leader().map(number) == Some(request.number)
         };
-        self.changes.requests.extract_if(.., has_led).for_each(|request| fx.reply(request.id, Ok(None)));
+        for request in self.changes.requests.extract_if(.., has_led) {
+            fx.reply(request.id, Ok(None));
+        }
         if !is_settled || !self.changes.requests.is_empty() {
             self.check_membership(commit, &members.clone(), fx);
         }
@@ -184,7 +202,9 @@ impl<S: StateMachine> Member<S> {
         let is_done = |request: &mut Request| {
             request.change == Change::Remove && !members.members().any(|id| request.targets.contains(&id))
         };
-        self.changes.requests.extract_if(.., is_done).for_each(|request| fx.reply(request.id, Ok(None)));
+        for request in self.changes.requests.extract_if(.., is_done) {
+            fx.reply(request.id, Ok(None));
+        }
         let is_member = members.members().any(|member| member == self.me);
         let Some(charter) = &mut self.charter else { return };
         if is_member && charter.joined.is_none() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId};
-use synod_protocols::consensus::raft::Index;
+use synod_protocols::consensus::raft::{Configuration, Index};
 
 use super::{Body, Fx, Member, number};
 use crate::{Problem, StateMachine};
@@ -22,28 +22,40 @@ const SEND_EVERY: Duration = Duration::from_secs(1);
 pub(super) struct Comparison {
     /// Whether entries follow the last mark.
     pub is_due: bool,
+    /// When this node last proposed a mark.
     marked: Mono,
+    /// When this node last sent its digest.
     sent: Mono,
-    own: Option<(Index, u64)>,
-    peers: BTreeMap<NodeId, (Index, u64)>,
+    own: Option<DigestAt>,
+    peers: BTreeMap<NodeId, DigestAt>,
     /// The peers whose state differed at the last mark that both have reached.
     differing: BTreeSet<NodeId>,
+}
+
+/// The digest of a replica's state at the mark with this index.
+#[derive(Clone, Copy)]
+struct DigestAt {
+    index: Index,
+    digest: u64,
 }
 
 impl Comparison {
     /// Notes the digest of a peer, or that of this node.
     pub(super) fn note(&mut self, peer: Option<NodeId>, index: Index, digest: u64) {
-        match peer {
-            Some(peer) => drop(self.peers.insert(peer, (index, digest))),
-            None => self.own = Some((index, digest)),
+        let latest = DigestAt { index, digest };
+        if let Some(peer) = peer {
+            self.peers.insert(peer, latest);
+        } else {
+            self.own = Some(latest);
         }
-        let Some((index, own)) = self.own else { return };
-        for (peer, (_, digest)) in self.peers.iter().filter(|(_, (at, _))| *at == index) {
-            if *digest == own {
-                self.differing.remove(peer)
+
+        let Some(own) = self.own else { return };
+        for (peer, theirs) in self.peers.iter().filter(|(_, theirs)| theirs.index == own.index) {
+            if theirs.digest == own.digest {
+                self.differing.remove(peer);
             } else {
-                self.differing.insert(*peer)
-            };
+                self.differing.insert(*peer);
+            }
         }
     }
 }
@@ -55,21 +67,24 @@ impl<S: StateMachine> Member<S> {
     }
 
     pub(super) fn tick_comparison(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
-        let members: BTreeSet<NodeId> = self.members().into_iter().flat_map(|it| it.members()).collect();
+        let members: BTreeSet<NodeId> = self.members().into_iter().flat_map(Configuration::members).collect();
         let comparison = &mut self.comparison;
         comparison.peers.retain(|peer, _| members.contains(peer));
         comparison.differing.retain(|peer| members.contains(peer));
+
         let pause = PAUSE_MIN.max(PAUSE_PER_BYTE.mul_f64(self.backlog.snapshot_bytes as f64));
         if self.leader == Some(self.me) && comparison.is_due && now.since(comparison.marked) >= pause {
             comparison.marked = now;
             self.propose(Bytes::new());
         }
-        if let Some((index, digest)) = self.comparison.own
+
+        if let Some(DigestAt { index, digest }) = self.comparison.own
             && now.since(self.comparison.sent) >= SEND_EVERY
         {
             self.comparison.sent = now;
-            let others = members.into_iter().filter(|member| *member != self.me);
-            others.for_each(|member| self.send(member, Body::Digest(index, digest), fx));
+            for member in members.into_iter().filter(|member| *member != self.me) {
+                self.send(member, Body::Digest(index, digest), fx);
+            }
         }
     }
 }

@@ -27,7 +27,14 @@ const CONTACTS_MAX: usize = 256;
 pub(super) struct Contact {
     first: Mono,
     last: Mono,
+    /// What the node has said about its group, and when.
     standing: Option<(Mono, Standing)>,
+}
+
+impl Contact {
+    fn has_group(&self) -> bool {
+        matches!(self.standing, Some((_, Standing::Within { .. })))
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,10 +44,14 @@ enum Standing {
 }
 
 impl<S: StateMachine> Member<S> {
+    /// Notes a sign of life. `None` for this node itself, and if there is no room for a new
+    /// contact.
     fn contact(&mut self, now: Mono, node: NodeId) -> Option<&mut Contact> {
         let has_room = self.contacts.len() < CONTACTS_MAX || self.contacts.contains_key(&node);
-        let new = Contact { first: now, last: now, standing: None };
-        let contact = (has_room && node != self.me).then(|| self.contacts.entry(node).or_insert(new))?;
+        if !has_room || node == self.me {
+            return None;
+        }
+        let contact = self.contacts.entry(node).or_insert(Contact { first: now, last: now, standing: None });
         contact.last = now;
         Some(contact)
     }
@@ -76,11 +87,14 @@ impl<S: StateMachine> Member<S> {
         };
         let Some(contact) = self.contact(now, from) else { return };
         // A node never leaves its group, so a later `Seeking` is a message that was overtaken.
-        if !matches!(contact.standing, Some((_, Standing::Within { .. }))) {
+        if !contact.has_group() {
             contact.standing = Some((now, standing));
         }
         match message {
-            Message::View(view) => return self.on_view(now, view, fx),
+            Message::View(view) => {
+                self.on_view(now, view, fx);
+                return;
+            }
             Message::Hello { origin, is_joining: true } if self.origin() == Some(origin) => {
                 self.admit(now, from)
             }
@@ -94,8 +108,10 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn view(&self) -> Option<View> {
-        let (founding, commit) = (self.charter.as_ref()?.founding.clone(), self.raft.as_ref()?.commit());
-        Some(View { founding, commit, members: self.members()?.clone(), leader: self.leader })
+        let founding = self.charter.as_ref()?.founding.clone();
+        let commit = self.raft.as_ref()?.commit();
+        let members = self.members()?.clone();
+        Some(View { founding, commit, members, leader: self.leader })
     }
 
     fn on_view(&mut self, now: Mono, view: View, fx: &mut Fx<'_, S>) {
@@ -105,7 +121,9 @@ impl<S: StateMachine> Member<S> {
         if self.origin() != Some(view.founding.origin) {
             return;
         }
-        if let Some(leader) = view.leader.filter(|_| !self.is_ready) {
+        if !self.is_ready
+            && let Some(leader) = view.leader
+        {
             self.contact(now, leader);
         }
         self.check_membership(view.commit, &view.members, fx);
@@ -123,12 +141,12 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// The nodes that would found the same group, by their numbers. This node is among them.
+    /// The other nodes that would found the same group, by their numbers, and when each said so.
     fn seekers(&self) -> BTreeMap<u32, Vec<(NodeId, Mono)>> {
-        let (wanted, mut seekers) = (self.settings.founders, BTreeMap::<_, Vec<_>>::new());
+        let mut seekers = BTreeMap::<_, Vec<_>>::new();
         for (id, contact) in &self.contacts {
             if let Some((at, Standing::Seeking { founders })) = contact.standing
-                && founders == wanted
+                && founders == self.settings.founders
             {
                 seekers.entry(number(*id)).or_default().push((*id, at));
             }
@@ -138,10 +156,16 @@ impl<S: StateMachine> Member<S> {
 
     /// The other founders that are not there exactly once. `None` if this node is no founder.
     pub(super) fn missing_founders(&self) -> Option<BTreeSet<u32>> {
-        let (seekers, own) = (self.seekers(), number(self.me));
-        let is_missing =
-            |founder: &u32| seekers.get(founder).map_or(0, Vec::len) != usize::from(*founder != own);
-        (own <= self.settings.founders).then(|| (1..=self.settings.founders).filter(is_missing).collect())
+        let own = number(self.me);
+        if own > self.settings.founders {
+            return None;
+        }
+        let seekers = self.seekers();
+        let is_missing = |founder: &u32| {
+            let expected = if *founder == own { 0 } else { 1 };
+            seekers.get(founder).map_or(0, Vec::len) != expected
+        };
+        Some((1..=self.settings.founders).filter(is_missing).collect())
     }
 
     fn try_to_found(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
@@ -175,20 +199,21 @@ impl<S: StateMachine> Member<S> {
     /// Whether more nodes of one other group have been heard for a while than of this node's, with
     /// itself. A single foreign node may be the one that is wrong.
     fn is_outnumbered(&self, now: Mono) -> bool {
-        let is_grouped = |contact: &&Contact| matches!(contact.standing, Some((_, Standing::Within { .. })));
-        let friends = self.contacts.values().filter(is_grouped).count() - self.foreigners().count();
+        let with_group = self.contacts.values().filter(|contact| contact.has_group()).count();
+        let friends = with_group - self.foreigners().count();
         let lasting = || self.foreigners().filter(|(id, _)| now.since(self.contacts[id].first) >= LISTENING);
-        lasting().any(|(_, origin)| lasting().filter(|(_, other)| *other == origin).count() > friends + 1)
+        let size_of_group = |origin| lasting().filter(|(_, other)| *other == origin).count();
+        lasting().any(|(_, origin)| size_of_group(origin) > friends + 1)
     }
 
     pub(super) fn tick_founding(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         self.contacts.retain(|_, contact| now.since(contact.last) <= SILENCE_MAX);
         self.try_to_found(now, fx);
         if self.charter.is_some() && self.is_outnumbered(now) {
-            return self.end(
-                "its data belongs to another group, as its peers report; start it on its own directory",
-                fx,
-            );
+            let reason =
+                "its data belongs to another group, as its peers report; start it on its own directory";
+            self.end(reason, fx);
+            return;
         }
         if !self.is_ready || self.leader.is_none() || now.since(self.introduced) >= INTRODUCE_EVERY {
             self.introduce_to_all(now, fx);
@@ -200,9 +225,14 @@ impl<S: StateMachine> Member<S> {
     pub(super) fn introduce_to_all(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         self.introduced = now;
         let members = self.raft.iter().flat_map(|raft| raft.configuration().members());
+        let mut asked: BTreeSet<NodeId> = members.collect();
         // A member that kept asking its contacts would never lose one.
-        let contacts = self.contacts.keys().copied().filter(|_| !self.is_ready || self.leader.is_none());
-        let asked: BTreeSet<NodeId> = members.chain(contacts).filter(|node| *node != self.me).collect();
-        asked.into_iter().for_each(|node| self.introduce(node, fx));
+        if !self.is_ready || self.leader.is_none() {
+            asked.extend(self.contacts.keys());
+        }
+        asked.remove(&self.me);
+        for node in asked {
+            self.introduce(node, fx);
+        }
     }
 }

@@ -39,6 +39,7 @@ pub(crate) struct Member<S> {
     /// The snapshot at the start, once the state is loaded.
     loaded: Option<Option<SnapshotMeta>>,
     charter: Option<Charter>,
+    /// The last write of the charter. Introductions wait until it is durable.
     charter_ticket: Ticket,
     raft: Option<Raft>,
     /// The inputs that Raft gets before this step ends.
@@ -116,18 +117,41 @@ impl<S: StateMachine> Member<S> {
             _ if !self.is_ready => Some(Problem::Joining),
             _ => self.leader.is_none().then_some(Problem::NoLeader),
         };
-        let silent = self.changes.silent.iter().map(|id| Problem::Silent(number(*id)));
-        let foreign =
-            self.foreigners().filter(|_| self.charter.is_some()).map(|(id, _)| Problem::Foreign(number(id)));
-        let failure =
-            self.backlog.failure.clone().or(self.backlog.transfer_failure.clone()).map(Problem::Snapshot);
-        let unreadable = self.unreadable.map(|(id, _)| Problem::UnknownCommand(number(id)));
-        let others = [standing, self.divergence(), failure, unreadable];
-        others.into_iter().flatten().chain(silent).chain(foreign).collect()
+        let failure = self.backlog.failure.as_ref().or(self.backlog.transfer_failure.as_ref());
+
+        let mut problems = Vec::from_iter(standing);
+        problems.extend(self.divergence());
+        problems.extend(failure.cloned().map(Problem::Snapshot));
+        problems.extend(self.unreadable.map(|(id, _)| Problem::UnknownCommand(number(id))));
+        problems.extend(self.changes.silent.iter().map(|id| Problem::Silent(number(*id))));
+        if self.charter.is_some() {
+            problems.extend(self.foreigners().map(|(id, _)| Problem::Foreign(number(id))));
+        }
+        problems
+    }
+
+    fn take_input(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Fx<'_, S>) {
+        match input {
+            Input::Start { saved } => self.start(saved, fx),
+            Input::Receive { from, message: Message::Within(origin, body) } => {
+                if self.origin() == Some(origin) {
+                    self.receive(cx, from, body);
+                }
+            }
+            Input::Receive { from, message } => self.on_introduction(cx.now, from, message, fx),
+            Input::Link { peer, up: true } => self.on_link(cx.now, peer, fx),
+            Input::Link { up: false, .. } => {}
+            Input::Fire(Timer::Raft(timer)) => self.inputs.push_back(Input::Fire(timer)),
+            Input::Fire(Timer::Tick) => self.tick(cx, fx),
+            Input::Command { id, command } => self.command(cx, id, command, fx),
+            Input::Durable(ticket) => self.inputs.push_back(Input::Durable(ticket)),
+            Input::Done(done) => self.on_done(done, fx),
+        }
     }
 
     fn start(&mut self, saved: Vec<Write>, fx: &mut Fx<'_, S>) {
-        let (mut pieces, mut base) = (Vec::new(), None);
+        let mut pieces = Vec::new();
+        let mut base = None;
         for write in saved {
             match write {
                 Write::Raft(write) => {
@@ -140,7 +164,10 @@ impl<S: StateMachine> Member<S> {
                 Write::Charter(charter) => self.charter = Some(charter),
             }
         }
-        if let (None, Some(base)) = (&self.charter, &base) {
+
+        if self.charter.is_none()
+            && let Some(base) = &base
+        {
             // The groups of the first release had no origin, and never changed their members.
             self.adopt(Founding { origin: 0, founders: base.configuration.voters.clone() }, fx);
         }
@@ -151,7 +178,11 @@ impl<S: StateMachine> Member<S> {
 
     /// Starts Raft, once the state is loaded and the group is known.
     fn open_raft(&mut self) {
-        let (None, Some(snapshot), Some(charter)) = (&self.raft, &self.loaded, &self.charter) else { return };
+        if self.raft.is_some() {
+            return;
+        }
+        let Some(snapshot) = &self.loaded else { return };
+        let Some(charter) = &self.charter else { return };
         let configuration = Configuration::of(charter.founding.founders.clone());
         let applied = snapshot.clone().unwrap_or(SnapshotMeta { configuration, ..SnapshotMeta::default() });
         let timeout = self.settings.election_timeout;
@@ -174,10 +205,9 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn send(&self, to: NodeId, body: Body, fx: &mut Fx<'_, S>) {
-        self.origin()
-            .into_iter()
-            .zip([body])
-            .for_each(|(origin, it)| fx.send(to, Message::Within(origin, it)));
+        if let Some(origin) = self.origin() {
+            fx.send(to, Message::Within(origin, body));
+        }
     }
 
     fn command_raft(&mut self, command: raft::Command) {
@@ -207,9 +237,7 @@ impl<S: StateMachine> Member<S> {
         let taken = match command {
             Command::Apply(command) => self.session.take(id, &command).map_err(Error::from),
             Command::Read => self.reads.take(id),
-            Command::Change(change, number, limit) => {
-                self.take_change(cx.now, id, (change, number, limit), fx)
-            }
+            Command::Change(change, number, limit) => self.take_change(cx.now, id, change, number, limit, fx),
         };
         if let Err(error) = taken {
             fx.reply(id, Err(error));
@@ -219,7 +247,9 @@ impl<S: StateMachine> Member<S> {
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, S>) {
         fx.arm(Timer::Tick, TICK..=TICK);
         self.ticks += 1;
-        self.unreadable.take_if(|(_, at)| cx.now.since(*at) > UNREADABLE_LASTS);
+        if self.unreadable.is_some_and(|(_, at)| cx.now.since(at) > UNREADABLE_LASTS) {
+            self.unreadable = None;
+        }
         // A batch probably only waits for this node's replica, but the backlog may never empty.
         if self.backlog.is_empty() || self.ticks.is_multiple_of(BUSY_TICKS) {
             self.session.tick();
@@ -231,15 +261,21 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn step_raft(&mut self, cx: &Context<'_>, input: Input<Raft>, fx: &mut Fx<'_, S>) {
-        let (Some(origin), Some(raft)) = (self.origin(), &mut self.raft) else { return };
+        let Some(origin) = self.origin() else { return };
+        let Some(raft) = &mut self.raft else { return };
         let mut nest = Nest { origin, events: Vec::new(), reads: Vec::new(), begins: None };
         fx.scope(&mut nest, |fx| raft.step(cx, input, fx));
         if nest.events.iter().any(|event| matches!(event, raft::Event::Configured(_))) {
             self.introduce_to_all(cx.now, fx);
         }
-        nest.events.into_iter().for_each(|event| self.backlog.take(event));
-        nest.reads.into_iter().for_each(|(id, reply)| self.reads.answered(id, &reply));
+        for event in nest.events {
+            self.backlog.take(event);
+        }
+        for (id, reply) in nest.reads {
+            self.reads.answered(id, &reply);
+        }
         if let Some(begins) = nest.begins {
+            // The charter must stay in the part of the log that is kept.
             if self.charter_ticket < begins {
                 self.save_charter(fx);
             }
@@ -250,11 +286,16 @@ impl<S: StateMachine> Member<S> {
     /// Sends the batches and reads that are due to the leader.
     fn submit(&mut self, fx: &mut Fx<'_, S>) {
         let leader = self.raft.as_ref().and_then(Raft::leader);
-        if std::mem::replace(&mut self.leader, leader) != leader {
+        if self.leader != leader {
+            self.leader = leader;
             self.session.repeat();
-            (self.reads.is_paused, self.unreadable) = (false, None);
+            self.reads.is_paused = false;
+            self.unreadable = None;
         }
-        let Some(leader) = leader.filter(|_| self.is_ready) else { return };
+        if !self.is_ready {
+            return;
+        }
+        let Some(leader) = leader else { return };
         for batch in self.session.due(leader == self.me) {
             if leader == self.me { self.propose(batch) } else { self.send(leader, Body::Forward(batch), fx) }
         }
@@ -274,8 +315,13 @@ impl<S: StateMachine> Member<S> {
             self.session.due(true);
             requests.extend(self.session.finish(self.session.id(), u64::MAX));
         }
-        requests.into_iter().for_each(|id| fx.reply(id, Err(Error::Stopped(reason.to_owned()))));
-        (self.ending, self.is_ready, self.leader) = (Some(reason.to_owned()), false, None);
+        for id in requests {
+            fx.reply(id, Err(Error::Stopped(reason.to_owned())));
+        }
+
+        self.ending = Some(reason.to_owned());
+        self.is_ready = false;
+        self.leader = None;
     }
 }
 
@@ -293,23 +339,14 @@ impl<S: StateMachine> Machine for Member<S> {
     const NEEDS: Needs = Raft::NEEDS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
-        match (input, &self.ending) {
-            (Input::Command { id, .. }, Some(reason)) => fx.reply(id, Err(Error::Stopped(reason.clone()))),
-            (_, Some(_)) | (Input::Link { up: false, .. }, _) => {}
-            (Input::Start { saved }, _) => self.start(saved, fx),
-            (Input::Receive { from, message: Message::Within(origin, body) }, _) => {
-                if self.origin() == Some(origin) {
-                    self.receive(cx, from, body);
-                }
+        if let Some(reason) = &self.ending {
+            if let Input::Command { id, .. } = input {
+                fx.reply(id, Err(Error::Stopped(reason.clone())));
             }
-            (Input::Receive { from, message }, _) => self.on_introduction(cx.now, from, message, fx),
-            (Input::Link { peer, .. }, _) => self.on_link(cx.now, peer, fx),
-            (Input::Fire(Timer::Raft(timer)), _) => self.inputs.push_back(Input::Fire(timer)),
-            (Input::Fire(Timer::Tick), _) => self.tick(cx, fx),
-            (Input::Command { id, command }, _) => self.command(cx, id, command, fx),
-            (Input::Durable(ticket), _) => self.inputs.push_back(Input::Durable(ticket)),
-            (Input::Done(done), _) => self.on_done(done, fx),
+        } else {
+            self.take_input(cx, input, fx);
         }
+
         self.open_raft();
         while self.ending.is_none() {
             while let Some(input) = self.inputs.pop_front() {
@@ -317,7 +354,8 @@ impl<S: StateMachine> Machine for Member<S> {
             }
             if let Some(found) = self.raft.as_ref().and_then(Raft::contradiction) {
                 let advice = "keep a copy of this directory, and let the node join again on an empty one";
-                return self.end(&format!("{found}; a member has lost acknowledged commands; {advice}"), fx);
+                self.end(&format!("{found}; a member has lost acknowledged commands; {advice}"), fx);
+                return;
             }
             self.follow_members(fx);
             self.give_jobs(fx);
@@ -330,7 +368,9 @@ impl<S: StateMachine> Machine for Member<S> {
 
     fn inspect(&self, view: &mut synod_machine::View) {
         view.list("problems", self.problems());
-        self.raft.iter().for_each(|raft| view.scope("raft", |view| raft.inspect(view)));
+        if let Some(raft) = &self.raft {
+            view.scope("raft", |view| raft.inspect(view));
+        }
     }
 }
 
@@ -339,6 +379,7 @@ struct Nest {
     origin: u64,
     events: Vec<raft::Event>,
     reads: Vec<(RequestId, raft::Reply)>,
+    /// The oldest write that Raft still needs, if it has asked to forget the earlier ones.
     begins: Option<Ticket>,
 }
 
@@ -360,7 +401,9 @@ impl<S: StateMachine> Scope<Raft, Member<S>> for Nest {
     }
 
     fn reply(&mut self, id: RequestId, reply: raft::Reply, _: &mut Fx<'_, S>) {
-        self.reads.extend((id != UNANSWERED).then_some((id, reply)));
+        if id != UNANSWERED {
+            self.reads.push((id, reply));
+        }
     }
 
     fn event(&mut self, event: raft::Event, _: &mut Fx<'_, S>) {

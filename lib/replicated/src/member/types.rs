@@ -14,7 +14,8 @@ pub(crate) const IDS_PER_NUMBER: u64 = 1_000_000_000;
 
 /// The number of the member that a disk belongs to. In the first release the two were the same.
 pub(crate) fn number(NodeId(id): NodeId) -> u32 {
-    (if id < IDS_PER_NUMBER { id } else { id / IDS_PER_NUMBER }).try_into().unwrap_or(u32::MAX)
+    let number = if id < IDS_PER_NUMBER { id } else { id / IDS_PER_NUMBER };
+    number.try_into().unwrap_or(u32::MAX)
 }
 
 #[derive(Clone, Copy, Debug)]
