@@ -20,7 +20,7 @@ use crate::driver::{Driver, Inputs, Notice, Outputs};
 use crate::encoding::Portable;
 use crate::error::Error;
 use crate::gate::Gate;
-use crate::links::{Links, State, Style};
+use crate::links::{Arrival, Links, State, Style};
 use crate::names::{self, Names};
 use crate::node::Node;
 use crate::packet::{Cipher, Life, random};
@@ -30,6 +30,8 @@ use crate::streams::{self, Dialer};
 const SECRET_BYTES_MIN: usize = 16;
 /// The most commands that wait for a machine.
 const COMMANDS_MAX: usize = 16_384;
+/// How often a node tries another free port, if one is taken for UDP.
+const BIND_RETRIES_MAX: usize = 20;
 
 /// The settings of a node.
 #[derive(Clone)]
@@ -52,17 +54,15 @@ pub struct Config {
 impl Config {
     /// A node of the group with this name. It listens on a free port of the loopback address.
     pub fn new(group: &str, me: NodeId) -> Config {
-        let (group, listen) = (group.to_owned(), (Ipv4Addr::LOCALHOST, 0).into());
-        let wall_error = Duration::from_millis(500);
         Config {
-            group,
+            group: group.to_owned(),
             me,
-            listen,
+            listen: (Ipv4Addr::LOCALHOST, 0).into(),
             peers: BTreeMap::new(),
             seeds: BTreeMap::new(),
             data: None,
             secret: None,
-            wall_error,
+            wall_error: Duration::from_millis(500),
             style: Style::default(),
             names: Names::default(),
             guard: synod_guard::Options::default(),
@@ -133,7 +133,8 @@ impl Config {
     /// default. An older message is dropped with a warning. [`Node::versions`] shows when all peers
     /// have a version, so that its new messages can be used.
     pub fn version(mut self, version: u32, oldest: u32) -> Config {
-        (self.style.version, self.style.oldest_version) = (version, oldest);
+        self.style.version = version;
+        self.style.oldest_version = oldest;
         self
     }
 
@@ -218,66 +219,62 @@ impl Config {
         machine: M,
         worker: impl Worker<M> + Send + 'static,
     ) -> Result<Node<M>, Error> {
-        self.is_guarded |= M::NEEDS.stable_storage && !self.names.is_anonymous;
-        self.guard.members = self.guard.members.take().or_else(|| machine.fixed_members());
-        self.style.is_reliable |= M::NEEDS.reliable || M::NEEDS.fifo;
-        self.style.is_ordered |= self.style.is_reliable;
+        self.meet_needs_of(&machine);
         self.check()?;
         let (listener, socket) = bind(self.listen).map_err(|error| Error::Listen(self.listen, error))?;
         let (log, saved, durable) = match &self.data {
-            Some(folder) => disk::open(folder, &self.group, self.me)
-                .map(|(log, saved, durable)| (Some((log, folder.clone())), saved, durable))
-                .map_err(|error| Error::Data(folder.clone(), error.to_string()))?,
+            Some(folder) => {
+                let opened = disk::open(folder, &self.group, self.me);
+                let (log, saved, durable) =
+                    opened.map_err(|error| Error::Data(folder.clone(), error.to_string()))?;
+                (Some((log, folder.clone())), saved, durable)
+            }
             None => (None, Vec::new(), Ticket(0)),
         };
-        let (address, start, ending) = (socket.local_addr()?, Instant::now(), Ending::default());
+
+        let address = socket.local_addr()?;
+        let start = Instant::now();
+        let ending = Ending::default();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let entered = runtime.enter();
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        let socket = (tokio::net::UdpSocket::from_std(socket)?, address);
+        let socket = tokio::net::UdpSocket::from_std(socket)?;
         drop(entered);
-        let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
-        let life = Life::from_le_bytes(random());
-        let gate = self.data.as_ref().filter(|_| self.is_guarded).map(|folder| {
-            let gate = Gate::open(folder, self.me, &self.guard, (life, durable));
-            gate.map_err(|problem| Error::Data(folder.clone(), problem))
-        });
-        let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
-        learned.extend(&self.seeds);
-        let advertised = self.names.advertised(address).map_err(Error::Config)?;
-        let (configured, seeds, has_learned) = (self.peers, self.seeds, !learned.is_empty());
-        let state = State { configured, seeds, learned, has_learned, advertised, ..State::default() };
-        let (links, arrivals, dials) =
-            Links::new((self.me, life, cipher), socket, (self.style, gate.transpose()?), state);
+        let (links, arrivals, dials) = self.open_links(socket, address, durable)?;
 
-        let ((notices, noticed), (commands, submitted)) =
-            (mpsc::unbounded_channel(), mpsc::channel(COMMANDS_MAX));
-        let ((disk, requests), (jobs, given)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+        let (notices, noticed) = mpsc::unbounded_channel();
+        let (commands, submitted) = mpsc::channel(COMMANDS_MAX);
+        let (disk, requests) = std::sync::mpsc::channel();
+        let (jobs, given) = std::sync::mpsc::channel();
         let (emitted, events) = Receiver::new(&ending);
-        let (notify, counting) = (notices.clone(), Arc::clone(&links));
+
+        let notify = notices.clone();
+        let counting = Arc::clone(&links);
         let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
-            let synced = |ticket, bytes| drop(notify.send(Notice::Synced(ticket, bytes)));
-            match log {
-                Some((log, folder)) => {
-                    return disk::write(log, &folder, &requests, synced, &counting.monitor)
-                        .map_err(|error| error.to_string());
-                }
-                None => discard(&requests, synced),
-            }
-            Ok(())
+            let synced = |ticket, bytes| {
+                // Without a receiver the node is stopping.
+                let _ = notify.send(Notice::Synced(ticket, bytes));
+            };
+            let Some((log, folder)) = log else {
+                discard(&requests, synced);
+                return Ok(());
+            };
+            disk::write(log, &folder, &requests, synced, &counting.monitor).map_err(|error| error.to_string())
         })?;
         let notify = notices.clone();
         let worker_thread = spawn("run-worker", &ending, notices.clone(), move || {
             work(worker, &given, &notify, start);
             Ok(())
         })?;
+
         let out = Outputs { links: Arc::clone(&links), disk, jobs, events: emitted };
         let mut inputs = Inputs { notices: noticed, commands: submitted, arrivals };
-        let (serving, reason, wall_error) = (Arc::clone(&links), Arc::clone(&ending), self.wall_error);
-        let names = self.names;
+        let serving = Arc::clone(&links);
+        let reason = Arc::clone(&ending);
+        let Config { names, wall_error, .. } = self;
         let core = thread::Builder::new().name("run-core".to_owned()).spawn(move || {
             // The driver outlives the guard, so that its clients learn why it has ended.
-            let mut driver = Driver::new(machine, durable, out, (start, wall_error));
+            let mut driver = Driver::new(machine, durable, out, start, wall_error);
             let run = async {
                 tokio::select! {
                     ended = driver.run(saved, &mut inputs) => ended,
@@ -295,6 +292,53 @@ impl Config {
         })?;
         let threads = vec![core, disk_thread, worker_thread];
         Ok(Node { address, links, notices, commands, events, ending, threads })
+    }
+
+    /// Switches on the guard and the kind of links that the machine needs.
+    fn meet_needs_of<M: Portable>(&mut self, machine: &M) {
+        if M::NEEDS.stable_storage && !self.names.is_anonymous {
+            self.is_guarded = true;
+        }
+        if self.guard.members.is_none() {
+            self.guard.members = machine.fixed_members();
+        }
+        if M::NEEDS.reliable || M::NEEDS.fifo {
+            self.style.is_reliable = true;
+        }
+        if self.style.is_reliable {
+            self.style.is_ordered = true;
+        }
+    }
+
+    /// Begins a life of the node, whose log is open and durable up to `durable`. Returns what
+    /// [`Links::new`] returns.
+    fn open_links(
+        &self,
+        socket: tokio::net::UdpSocket,
+        address: SocketAddr,
+        durable: Ticket,
+    ) -> Result<(Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>), Error> {
+        let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
+        let life = Life::from_le_bytes(random());
+        let gate = match &self.data {
+            Some(folder) if self.is_guarded => Gate::open(folder, self.me, &self.guard, life, durable)
+                .map(Some)
+                .map_err(|problem| Error::Data(folder.clone(), problem)),
+            _ => Ok(None),
+        };
+
+        let mut learned = self.data.as_deref().map(disk::addresses).unwrap_or_default();
+        learned.extend(&self.seeds);
+        let advertised = self.names.advertised(address).map_err(Error::Config)?;
+        let state = State {
+            configured: self.peers.clone(),
+            seeds: self.seeds.clone(),
+            has_learned: !learned.is_empty(),
+            learned,
+            advertised,
+            ..State::default()
+        };
+        Ok(Links::new(self.me, life, cipher, socket, address, self.style, gate?, state))
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -330,8 +374,13 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
         socket.set_nonblocking(true)?;
         Ok((listener, socket))
     };
-    let retries = if address.port() == 0 { 20 } else { 0 };
-    (0..retries).fold(once(), |bound, _| bound.or_else(|_: io::Error| once()))
+    let retries = if address.port() == 0 { BIND_RETRIES_MAX } else { 0 };
+    for _ in 0..retries {
+        if let Ok(bound) = once() {
+            return Ok(bound);
+        }
+    }
+    once()
 }
 
 /// Runs the tasks of the links. Returns only if the guard stops the node, or a task has panicked.
@@ -349,7 +398,9 @@ async fn serve(
         let state = links.state();
         state.configured.keys().chain(state.learned.keys()).copied().collect()
     };
-    known.into_iter().for_each(|peer| links.greet(peer));
+    for peer in known {
+        links.greet(peer);
+    }
     let mut refusal = pin!(async {
         match &links.gate {
             Some(gate) => gate.watch(&links.monitor).await,
@@ -359,7 +410,9 @@ async fn serve(
     loop {
         tokio::select! {
             reason = &mut refusal => return reason,
-            Some(peer) = dials.recv() => drop(tasks.spawn(Dialer::run(Arc::clone(&links), peer))),
+            Some(peer) = dials.recv() => {
+                tasks.spawn(Dialer::run(Arc::clone(&links), peer));
+            }
             ended = tasks.join_next() => if let Some(Err(panic)) = ended {
                 return panic.to_string();
             },
@@ -373,7 +426,9 @@ fn discard(requests: &std::sync::mpsc::Receiver<Vec<disk::Request>>, mut synced:
         disk::Request::Write(write) => Some(write.len()),
         disk::Request::Forget(_) | disk::Request::Addresses(_) => None,
     });
-    (1..).zip(writes).for_each(|(ticket, bytes)| synced(Ticket(ticket), bytes));
+    for (ticket, bytes) in (1..).zip(writes) {
+        synced(Ticket(ticket), bytes);
+    }
 }
 
 fn work<M: Portable>(
@@ -382,15 +437,20 @@ fn work<M: Portable>(
     notices: &mpsc::UnboundedSender<Notice<M>>,
     start: Instant,
 ) {
-    let (now, mut has_more) = (|| Mono::from_start(start.elapsed()), true);
+    let now = || Mono::from_start(start.elapsed());
+    let mut has_more = true;
     loop {
         let mut batch: Vec<_> = jobs.try_iter().flatten().collect();
         if batch.is_empty() && !has_more {
             let Ok(next) = jobs.recv() else { return };
             batch = next;
         }
-        let (count, mut output) = (batch.len(), Output::default());
-        batch.into_iter().for_each(|job| worker.work(now(), job, &mut output));
+
+        let count = batch.len();
+        let mut output = Output::default();
+        for job in batch {
+            worker.work(now(), job, &mut output);
+        }
         has_more = count > 0 || worker.idle(now(), &mut output);
         if notices.send(Notice::Worked(count, output)).is_err() {
             return;
@@ -418,7 +478,8 @@ fn spawn<M: Portable>(
 fn guard(ending: &Ending, run: impl FnOnce() -> Result<(), String>) {
     let ended = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
-        Err(format!("it panicked: {}", text.or(panic.downcast_ref().copied()).unwrap_or("no message")))
+        let text = text.or(panic.downcast_ref().copied()).unwrap_or("no message");
+        Err(format!("it panicked: {text}"))
     });
     if let Err(reason) = ended {
         let _ = ending.set(reason);

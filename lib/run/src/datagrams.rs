@@ -28,8 +28,8 @@ pub struct Datagrams {
     control: Vec<u8>,
 }
 
-/// The same for a thread that does nothing else. It needs far fewer system calls, because it waits
-/// in the call that receives, and on Linux that call takes all datagrams that are there.
+/// As [`Datagrams`], for a thread that does nothing else. It needs far fewer system calls, because
+/// it waits in the call that receives, and on Linux that call takes all datagrams that are there.
 #[derive(Debug)]
 pub struct BlockingDatagrams {
     socket: std::net::UdpSocket,
@@ -39,9 +39,13 @@ pub struct BlockingDatagrams {
     batch: VecDeque<(usize, Arrival)>,
 }
 
-/// A datagram, and the time since 1970 at which it reached this host.
+/// A datagram whose wait is not known yet.
 #[derive(Clone, Copy, Debug)]
-struct Arrival(Datagram, Option<Duration>);
+struct Arrival {
+    datagram: Datagram,
+    /// The time since 1970 at which it reached this host, if the kernel has told it.
+    at: Option<Duration>,
+}
 
 /// The circumstances of a received datagram.
 #[derive(Clone, Copy, Debug)]
@@ -136,7 +140,7 @@ impl BlockingDatagrams {
                 self.receive_batch(buffer.len().max(1))?;
                 continue;
             };
-            let bytes = arrival.0.bytes.min(buffer.len());
+            let bytes = arrival.datagram.bytes.min(buffer.len());
             buffer[..bytes].copy_from_slice(&self.buffers[start..start + bytes]);
             return Ok(Datagram { bytes, ..arrival.now() });
         }
@@ -145,7 +149,8 @@ impl BlockingDatagrams {
     #[cfg(not(target_os = "linux"))]
     fn receive_batch(&mut self, bytes_max: usize) -> io::Result<()> {
         self.buffers.resize(bytes_max, 0);
-        let (mut parts, mut control) = ([IoSliceMut::new(&mut self.buffers)], [0; CONTROL_BYTES]);
+        let mut parts = [IoSliceMut::new(&mut self.buffers)];
+        let mut control = [0; CONTROL_BYTES];
         let message = recvmsg(self.socket.as_raw_fd(), &mut parts, Some(&mut control), MsgFlags::empty())?;
         self.batch.push_back((0, Arrival::of(&message)?));
         Ok(())
@@ -190,13 +195,15 @@ fn ask_for_circumstances(socket: &std::net::UdpSocket) -> io::Result<()> {
 }
 
 fn send(socket: &impl AsRawFd, local: Option<Local>, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-    let (socket, to, flags) = (socket.as_raw_fd(), SockaddrStorage::from(to), MsgFlags::MSG_DONTWAIT);
+    let socket = socket.as_raw_fd();
+    let to = SockaddrStorage::from(to);
+    let flags = MsgFlags::MSG_DONTWAIT;
     let from = |source| sendmsg(socket, &[IoSlice::new(bytes)], &[source], flags, Some(&to));
     match &local {
-        Some(Local::V4(local)) => from(ControlMessage::Ipv4PacketInfo(local)),
-        Some(Local::V6(local)) => from(ControlMessage::Ipv6PacketInfo(local)),
-        None => sendto(socket, bytes, &to, flags),
-    }?;
+        Some(Local::V4(local)) => from(ControlMessage::Ipv4PacketInfo(local))?,
+        Some(Local::V6(local)) => from(ControlMessage::Ipv6PacketInfo(local))?,
+        None => sendto(socket, bytes, &to, flags)?,
+    };
     Ok(())
 }
 
@@ -209,8 +216,9 @@ fn receive(socket: &impl AsRawFd, buffer: &mut [u8], control: &mut [u8]) -> io::
 impl Arrival {
     /// The datagram, with the time that it has waited until now.
     fn now(self) -> Datagram {
-        let waited = self.1.and_then(|at| SystemTime::UNIX_EPOCH.elapsed().ok()?.checked_sub(at));
-        Datagram { waited: waited.filter(|waited| *waited < WAIT_MAX).unwrap_or_default(), ..self.0 }
+        let waited = self.at.and_then(|at| SystemTime::UNIX_EPOCH.elapsed().ok()?.checked_sub(at));
+        let waited = waited.filter(|waited| *waited < WAIT_MAX).unwrap_or_default();
+        Datagram { waited, ..self.datagram }
     }
 
     fn of(message: &RecvMsg<'_, '_, SockaddrStorage>) -> io::Result<Arrival> {
@@ -225,10 +233,8 @@ impl Arrival {
             match fact {
                 ControlMessageOwned::ScmTimestamp(at) => {
                     // The kernel has rounded down.
-                    arrived = Some(
-                        Duration::from_secs(at.tv_sec() as u64)
-                            + Duration::from_micros(at.tv_usec() as u64 + 1),
-                    );
+                    let micros = at.tv_usec() as u64 + 1;
+                    arrived = Some(Duration::from_secs(at.tv_sec() as u64) + Duration::from_micros(micros));
                 }
                 ControlMessageOwned::Ipv4PacketInfo(local) => {
                     // The route chooses the interface.
@@ -241,6 +247,6 @@ impl Arrival {
                 _ => {}
             }
         }
-        Ok(Arrival(datagram, arrived))
+        Ok(Arrival { datagram, at: arrived })
     }
 }

@@ -59,8 +59,10 @@ pub(crate) fn open<W: DeserializeOwned>(
     group: &str,
     me: NodeId,
 ) -> Result<(Log, Vec<W>, Ticket), Box<dyn std::error::Error>> {
-    let (owner, file, path) =
-        (format!("format 1, node {me} of {group}"), folder.join("owner"), folder.join("log"));
+    let owner = format!("format 1, node {me} of {group}");
+    let file = folder.join("owner");
+    let path = folder.join("log");
+    let has_no_log = || fs::read_dir(&path).map_or(true, |mut files| files.next().is_none());
     let is_new = match fs::read_to_string(&file) {
         Ok(found) if found.trim_end() != owner.trim_end() => {
             let found = found.trim_end();
@@ -68,7 +70,7 @@ pub(crate) fn open<W: DeserializeOwned>(
                 format!("expected `{owner}`, found `{found}`; give each node its own directory").into()
             );
         }
-        Ok(_) if fs::read_dir(&path).map_or(true, |mut files| files.next().is_none()) => {
+        Ok(_) if has_no_log() => {
             return Err(
                 "the folder `log` is missing or empty; restore it, or add a node with a new id".into()
             );
@@ -77,6 +79,7 @@ pub(crate) fn open<W: DeserializeOwned>(
         Err(error) if error.kind() == ErrorKind::NotFound => true,
         Err(error) => return Err(error.into()),
     };
+
     fs::create_dir_all(&path)?;
     // The log locks the directory, so only one process gets as far as naming the owner.
     let (log, recovered) = Log::open(&path, LogOptions::default())?;
@@ -88,6 +91,7 @@ pub(crate) fn open<W: DeserializeOwned>(
         replace(folder, "owner", format!("{owner}\n").as_bytes())?;
         File::open(folder.join(".."))?.sync_all()?;
     }
+
     let mut saved = Vec::new();
     for record in recovered {
         let (RecordNumber(number), bytes) = record?;
@@ -112,21 +116,29 @@ pub(crate) fn write(
 ) -> Result<(), LogError> {
     while let Ok(first) = requests.recv() {
         monitor.set_disk_busy(true);
-        let (mut bytes, mut has_writes, mut learned) = (0, false, None);
-        for request in first.into_iter().chain(requests.try_iter().flatten()).collect::<Vec<_>>() {
+        let batch: Vec<_> = first.into_iter().chain(requests.try_iter().flatten()).collect();
+        let mut bytes = 0;
+        let mut has_writes = false;
+        let mut learned = None;
+        for request in batch {
             match request {
                 Request::Write(write) => {
-                    (bytes, has_writes) = (bytes + write.len(), true);
+                    bytes += write.len();
+                    has_writes = true;
                     log.append(&[write])?;
                 }
                 Request::Forget(before) => log.forget(RecordNumber(before.0))?,
                 Request::Addresses(addresses) => learned = Some(addresses),
             }
         }
+
         if has_writes {
-            synced(Ticket(log.sync()?.0 - 1), bytes);
+            let RecordNumber(next) = log.sync()?;
+            synced(Ticket(next - 1), bytes);
         }
-        if learned.is_some_and(|addresses| save_addresses(folder, &addresses).is_err()) {
+        if let Some(addresses) = learned
+            && save_addresses(folder, &addresses).is_err()
+        {
             monitor.warn("addresses not saved", Warning::AddressesNotSaved);
         }
         monitor.set_disk_busy(false);

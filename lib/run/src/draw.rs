@@ -24,6 +24,7 @@ impl Draw {
     }
 
     pub(crate) fn delay(&mut self, least: Duration, most: Duration) -> Duration {
+        // Less than a half, and doubled below, where an overflow saturates instead of panicking.
         let share = f64::from(self.generator.next_u32()) / 2_f64.powi(33);
         least.saturating_add((most - least).mul_f64(share).saturating_mul(2))
     }

@@ -25,6 +25,7 @@ pub(crate) type Submission<M> =
 
 /// What the node's other threads tell the driver. It is never held back.
 pub(crate) enum Notice<M: Portable> {
+    /// The writes up to this ticket are durable. The newly synced ones have this many bytes.
     Synced(Ticket, usize),
     /// The worker has done this many jobs.
     Worked(usize, Output<M>),
@@ -53,9 +54,12 @@ pub(crate) struct Driver<M: Portable> {
     start: Instant,
     wall_error: Duration,
     draw: Draw,
+    /// The requests for the disk since the last hand-over.
     batch: Vec<disk::Request>,
+    /// The jobs since the last hand-over.
     new_jobs: Vec<M::Job>,
     unsynced_bytes: usize,
+    /// The jobs that are not done yet, including `new_jobs`.
     jobs: usize,
     clients: BTreeMap<RequestId, mpsc::Sender<M::Reply>>,
     last_request: u64,
@@ -68,7 +72,8 @@ impl<M: Portable> Driver<M> {
         machine: M,
         durable: Ticket,
         out: Outputs<M>,
-        (start, wall_error): (Instant, Duration),
+        start: Instant,
+        wall_error: Duration,
     ) -> Self {
         Driver {
             machine,
@@ -106,21 +111,36 @@ impl<M: Portable> Driver<M> {
                 Some(arrival) = inputs.arrivals.recv(), if self.has_room() => self.receive(arrival),
                 () = sleep_until(due.unwrap_or(self.start)), if due.is_some() => self.fire(),
             }
-            for _ in 0..BATCH_MAX {
-                if !self.has_room() {
-                    break;
-                }
-                let took = inputs.arrivals.try_recv().map(|arrival| self.receive(arrival)).is_ok();
-                if inputs.commands.try_recv().map(|command| self.command(command)).is_err() && !took {
-                    break;
-                }
+            self.take_waiting(inputs);
+        }
+    }
+
+    /// Takes the messages and commands that wait already, one of each in turn.
+    fn take_waiting(&mut self, inputs: &mut Inputs<M>) {
+        for _ in 0..BATCH_MAX {
+            if !self.has_room() {
+                return;
+            }
+            let mut has_taken = false;
+            if let Ok(arrival) = inputs.arrivals.try_recv() {
+                self.receive(arrival);
+                has_taken = true;
+            }
+            if let Ok(command) = inputs.commands.try_recv() {
+                self.command(command);
+                has_taken = true;
+            }
+            if !has_taken {
+                return;
             }
         }
     }
 
     /// If one of the two threads has ended, its notice is on the way.
     fn hand_over(&mut self) {
-        self.batch.extend(self.out.links.newly_learned().map(disk::Request::Addresses));
+        if let Some(addresses) = self.out.links.newly_learned() {
+            self.batch.push(disk::Request::Addresses(addresses));
+        }
         if !self.batch.is_empty() {
             let _ = self.out.disk.send(std::mem::take(&mut self.batch));
         }
@@ -155,8 +175,11 @@ impl<M: Portable> Driver<M> {
         self.step(Input::Command { id, command });
     }
 
-    fn receive(&mut self, (from, bytes, _room): Arrival) {
-        let Some(bytes) = bytes else { return self.step(Input::Link { peer: from, up: true }) };
+    fn receive(&mut self, Arrival { from, message, room: _room }: Arrival) {
+        let Some(bytes) = message else {
+            self.step(Input::Link { peer: from, up: true });
+            return;
+        };
         match decode(&bytes) {
             Some(message) => self.step(Input::Receive { from, message }),
             None => self.out.links.monitor.warn("messages not understood", Warning::NotUnderstood(from)),
@@ -165,15 +188,21 @@ impl<M: Portable> Driver<M> {
 
     fn synced(&mut self, ticket: Ticket, bytes: usize) {
         self.unsynced_bytes -= bytes;
-        self.out.links.gate.iter().for_each(|gate| gate.set_records(ticket));
+        if let Some(gate) = &self.out.links.gate {
+            gate.set_records(ticket);
+        }
         let released = self.runner.synced(ticket);
         self.step_after(released, Input::Durable(ticket));
     }
 
     fn worked(&mut self, jobs: usize, output: Output<M>) {
         self.jobs -= jobs;
-        output.replies.into_iter().for_each(|(id, reply)| self.carry_out(Action::Reply(id, reply)));
-        output.done.into_iter().for_each(|done| self.step(Input::Done(done)));
+        for (id, reply) in output.replies {
+            self.carry_out(Action::Reply(id, reply));
+        }
+        for done in output.done {
+            self.step(Input::Done(done));
+        }
     }
 
     fn step(&mut self, input: Input<M>) {
@@ -184,10 +213,15 @@ impl<M: Portable> Driver<M> {
     /// records its inputs has then recorded the sync before a peer can see its result.
     fn step_after(&mut self, released: Vec<Action<M>>, input: Input<M>) {
         let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let (links, wall) = (&*self.out.links, Wall { since_epoch, error: self.wall_error });
-        let (cx, mut effects) = (Context { me: links.me, now: self.now(), wall, credit: links }, Vec::new());
+        let wall = Wall { since_epoch, error: self.wall_error };
+        let links = &*self.out.links;
+        let cx = Context { me: links.me, now: self.now(), wall, credit: links };
+        let mut effects = Vec::new();
         self.runner.step(&mut self.machine, &cx, input, &mut self.draw, &mut effects);
-        released.into_iter().for_each(|action| self.carry_out(action));
+
+        for action in released {
+            self.carry_out(action);
+        }
         for effect in effects {
             if let Some(action) = self.runner.admit(effect) {
                 self.carry_out(action);
@@ -199,8 +233,9 @@ impl<M: Portable> Driver<M> {
         match action {
             Action::Send { to, message, .. } => self.out.links.send(to, encode(&message, Vec::new())),
             Action::Reply(id, reply) => {
-                let sent = self.clients.get(&id).map(|client| client.try_send(reply));
-                if let Some(Err(mpsc::error::TrySendError::Full(_))) = sent {
+                if let Some(client) = self.clients.get(&id)
+                    && let Err(mpsc::error::TrySendError::Full(_)) = client.try_send(reply)
+                {
                     self.out.links.monitor.count("replies not taken", 1);
                 }
             }

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use crate::disk;
 use crate::encoding::{decode, encode};
 use crate::monitor::{Monitor, Warning};
-use crate::packet::Life;
+use crate::packet::{Life, Stamp};
 
 const FILE: &str = "ledger";
 /// The first byte of the file. The ledger and a checksum follow.
@@ -39,16 +39,24 @@ impl Gate {
         folder: &Path,
         me: NodeId,
         options: &Options,
-        (life, Ticket(records)): (Life, Ticket),
+        life: Life,
+        Ticket(records): Ticket,
     ) -> Result<Gate, String> {
         let seconds = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        let guard = Guard::new(me, options, read(folder)?, Start::new(records, life, seconds));
+        let earlier = read(folder)?;
+        let guard = Guard::new(me, options, earlier, Start::new(records, life, seconds));
         let mut guard = guard.map_err(|refusal| refusal.to_string())?;
         let ledger = guard.unsaved().expect("a start changes the ledger").clone();
         write(folder, &ledger)?;
         guard.saved(&ledger);
-        let (guard, (file, failure, failed)) = (Mutex::new(guard), Default::default());
-        Ok(Gate { guard, folder: folder.to_owned(), file, records: records.into(), failure, failed })
+        Ok(Gate {
+            guard: Mutex::new(guard),
+            folder: folder.to_owned(),
+            file: Arc::default(),
+            records: records.into(),
+            failure: OnceLock::new(),
+            failed: Notify::new(),
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Guard> {
@@ -76,7 +84,7 @@ impl Gate {
         self.lock().awaited().collect()
     }
 
-    pub(crate) fn admits(&self, peer: NodeId, (life, records): (Life, u64)) -> bool {
+    pub(crate) fn admits(&self, peer: NodeId, Stamp { life, records }: Stamp) -> bool {
         let mut guard = self.lock();
         let is_admitted = guard.admits(peer, life);
         if is_admitted {
@@ -110,7 +118,10 @@ impl Gate {
         self.lock().observe_own(self.records());
         let Some(ledger) = self.lock().unsaved().cloned() else { return };
         let folder = self.folder.clone();
-        let written = tokio::task::spawn_blocking(move || (write(&folder, &ledger).map(|()| ledger), file));
+        let written = tokio::task::spawn_blocking(move || {
+            let saved = write(&folder, &ledger).map(|()| ledger);
+            (saved, file)
+        });
         match written.await {
             Ok((Ok(ledger), _file)) => self.lock().saved(&ledger),
             Ok((Err(_), _)) => monitor.warn("ledgers not saved", Warning::LedgerNotSaved),
@@ -141,11 +152,18 @@ fn read(folder: &Path) -> Result<Option<Ledger>, String> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|error| format!("cannot read the file `{FILE}`: {error}"))?,
     };
-    let intact = bytes.split_last_chunk().filter(|(body, sum)| crc32fast::hash(body).to_le_bytes() == **sum);
-    let ledger = intact.and_then(|(body, _)| decode(body.strip_prefix(&[FORMAT])?));
-    ledger.map(Some).ok_or_else(|| {
+    let ledger = parse(&bytes).ok_or_else(|| {
         format!("the file `{FILE}` is damaged or of a newer version; replace this node with a new member")
-    })
+    })?;
+    Ok(Some(ledger))
+}
+
+fn parse(bytes: &[u8]) -> Option<Ledger> {
+    let (body, checksum) = bytes.split_last_chunk()?;
+    if crc32fast::hash(body).to_le_bytes() != *checksum {
+        return None;
+    }
+    decode(body.strip_prefix(&[FORMAT])?)
 }
 
 fn write(folder: &Path, ledger: &Ledger) -> Result<(), String> {

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use crate::encoding::VALUE_BYTES_MAX;
 use crate::gate::Gate;
 use crate::monitor::{Monitor, Warning};
-use crate::packet::{Cipher, ENVELOPE_BYTES_MAX, Envelope, Header, Life, OVERHEAD_BYTES_MAX, Packet};
+use crate::packet::{Cipher, ENVELOPE_BYTES_MAX, Envelope, Header, Life, OVERHEAD_BYTES_MAX, Packet, Stamp};
 
 /// The largest message in a datagram, so that common networks need not split the packet.
 const DATAGRAM_BYTES_MAX: usize = 1200;
@@ -23,9 +23,15 @@ const ASKED_MAX: usize = 3;
 /// A learned address is asked for again when its node has not answered for this long.
 const DOUBT_AFTER: Duration = Duration::from_secs(2);
 
-/// A message for the machine, or none if a seed has answered. It holds its room in the queue until
-/// it is dropped.
-pub(crate) type Arrival = (NodeId, Option<Vec<u8>>, Option<OwnedSemaphorePermit>);
+/// An input for the machine.
+pub(crate) struct Arrival {
+    pub from: NodeId,
+    /// `None` if a seed has answered.
+    pub message: Option<Vec<u8>>,
+    /// Its room in the machine's queue, which it holds until it is dropped. A node's message to
+    /// itself takes none.
+    pub room: Option<OwnedSemaphorePermit>,
+}
 
 /// The settings of a node's links.
 #[derive(Clone, Copy, Default)]
@@ -75,11 +81,18 @@ pub(crate) struct State {
     pub is_own_seed: bool,
     /// The peers that were heard since silent ones were last forgotten.
     pub recent: BTreeSet<NodeId>,
+    /// Whether `learned` has changed since it was last given to the disk.
     pub has_learned: bool,
-    /// Since when each learned address has been tried without an answer, and whether peers were
-    /// asked for a better one.
-    pub doubts: BTreeMap<NodeId, (Instant, bool)>,
+    pub doubts: BTreeMap<NodeId, Doubt>,
     pub last_heard: Option<NodeId>,
+}
+
+/// A learned address that has been tried without an answer.
+pub(crate) struct Doubt {
+    /// The time of the first try, or of the last question to the peers.
+    since: Instant,
+    /// Whether peers were asked for a better address.
+    was_asked: bool,
 }
 
 /// The messages for a peer that it has not acknowledged.
@@ -110,16 +123,28 @@ pub(crate) fn unmapped(mut source: SocketAddr) -> SocketAddr {
     source
 }
 
+/// The address at which the sender of a packet wants to be reached.
+fn advertised_or(envelope: Option<Envelope>, source: SocketAddr) -> SocketAddr {
+    envelope.and_then(|envelope| envelope.advertised).unwrap_or(source)
+}
+
 impl Links {
+    /// Returns the links, the inputs for the machine, and the peers whose streams need a task.
     pub(crate) fn new(
-        (me, life, cipher): (NodeId, Life, Cipher),
-        (socket, listen): (UdpSocket, SocketAddr),
-        (style, gate): (Style, Option<Gate>),
+        me: NodeId,
+        life: Life,
+        cipher: Cipher,
+        socket: UdpSocket,
+        listen: SocketAddr,
+        style: Style,
+        gate: Option<Gate>,
         state: State,
     ) -> (Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>) {
-        let ((arrivals, arrived), (dials, dialed)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let (room, state, monitor) =
-            (Arc::new(Semaphore::new(QUEUE_BYTES_MAX)), state.into(), Monitor::default());
+        let (arrivals, arrived) = mpsc::unbounded_channel();
+        let (dials, dialed) = mpsc::unbounded_channel();
+        let room = Arc::new(Semaphore::new(QUEUE_BYTES_MAX));
+        let state = Mutex::new(state);
+        let monitor = Monitor::default();
         let links =
             Links { me, life, listen, cipher, monitor, style, gate, socket, arrivals, room, dials, state };
         (Arc::new(links), arrived, dialed)
@@ -137,13 +162,19 @@ impl Links {
     /// All learned addresses, if one has changed since the last call.
     pub(crate) fn newly_learned(&self) -> Option<BTreeMap<NodeId, SocketAddr>> {
         let mut state = self.state();
-        std::mem::take(&mut state.has_learned).then(|| state.learned.clone())
+        if !state.has_learned {
+            return None;
+        }
+        state.has_learned = false;
+        Some(state.learned.clone())
     }
 
     /// Notes a sign of life. `source` is the peer's address, unless it advertises another.
     pub(crate) fn heard(&self, peer: NodeId, source: SocketAddr, envelope: Option<Envelope>) {
-        let (mut state, address) = (self.state(), envelope.and_then(|it| it.advertised).unwrap_or(source));
-        if !state.configured.contains_key(&peer) && state.learned.insert(peer, address) != Some(address) {
+        let address = advertised_or(envelope, source);
+        let mut state = self.state();
+        if !state.configured.contains_key(&peer) && state.learned.get(&peer) != Some(&address) {
+            state.learned.insert(peer, address);
             state.has_learned = true;
             if self.style.discovers {
                 // An earlier node had this address, and would be remembered for ever.
@@ -152,7 +183,8 @@ impl Links {
         }
         state.doubts.remove(&peer);
         state.recent.insert(peer);
-        (state.last_heard, state.heard_at) = (Some(peer), Some(Instant::now()));
+        state.last_heard = Some(peer);
+        state.heard_at = Some(Instant::now());
     }
 
     /// Forgets the peers that were not heard since the last call. Their addresses can be asked for.
@@ -168,23 +200,29 @@ impl Links {
     /// Takes an address that may be old, so it replaces only one that does not answer.
     fn hear_of(&self, node: NodeId, address: SocketAddr) {
         let mut state = self.state();
-        let is_doubted = state.doubts.get(&node).is_some_and(|(_, was_asked)| *was_asked);
+        let is_doubted = state.doubts.get(&node).is_some_and(|doubt| doubt.was_asked);
         if is_doubted || !state.learned.contains_key(&node) {
-            state.has_learned |= state.learned.insert(node, address) != Some(address);
+            let before = state.learned.insert(node, address);
+            if before != Some(address) {
+                state.has_learned = true;
+            }
         }
-        state.queues.get(&node).inspect(|queue| queue.filled.notify_one());
+        if let Some(queue) = state.queues.get(&node) {
+            queue.filled.notify_one();
+        }
     }
 
     /// The envelope of a packet that is sent now.
     pub(crate) fn envelope(&self, to: Option<NodeId>) -> Envelope {
-        let stamp = self.gate.as_ref().map(|gate| (self.life, gate.records()));
+        let stamp = self.gate.as_ref().map(|gate| Stamp { life: self.life, records: gate.records() });
         Envelope { to, version: self.style.version, advertised: self.state().advertised, stamp }
     }
 
     /// Whether the guard admits the sender of a message. One without a guard cannot be judged.
     pub(crate) fn admits(&self, peer: NodeId, envelope: Option<Envelope>) -> bool {
-        let stamp = envelope.and_then(|envelope| envelope.stamp);
-        self.gate.as_ref().zip(stamp).is_none_or(|(gate, stamp)| gate.admits(peer, stamp))
+        let Some(gate) = &self.gate else { return true };
+        let Some(stamp) = envelope.and_then(|envelope| envelope.stamp) else { return true };
+        gate.admits(peer, stamp)
     }
 
     /// Notes the version of a message, and returns whether the machine can read it.
@@ -199,7 +237,7 @@ impl Links {
 
     /// Makes the guards of this node and a peer greet each other, if they have not done so.
     pub(crate) fn greet(&self, peer: NodeId) {
-        if peer != self.me && self.gate.as_ref().is_some_and(|gate| !gate.has_met(peer)) {
+        if peer != self.me && self.has_yet_to_meet(peer) {
             let mut state = self.state();
             let queue = self.queue(&mut state, peer);
             queue.is_greeting_due = true;
@@ -207,6 +245,12 @@ impl Links {
         }
     }
 
+    /// Whether this node has a guard that has not accepted the peer in this life.
+    fn has_yet_to_meet(&self, peer: NodeId) -> bool {
+        self.gate.as_ref().is_some_and(|gate| !gate.has_met(peer))
+    }
+
+    /// The queue for a peer. A new one gets a task that dials.
     fn queue<'a>(&self, state: &'a mut State, peer: NodeId) -> &'a mut Queue {
         state.queues.entry(peer).or_insert_with(|| {
             let _ = self.dials.send(peer);
@@ -220,9 +264,10 @@ impl Links {
         if state.configured.contains_key(&peer) {
             return;
         }
-        let doubt = state.doubts.entry(peer).or_insert_with(|| (Instant::now(), false));
-        if doubt.0.elapsed() >= DOUBT_AFTER {
-            *doubt = (Instant::now(), true);
+        let doubt =
+            state.doubts.entry(peer).or_insert_with(|| Doubt { since: Instant::now(), was_asked: false });
+        if doubt.since.elapsed() >= DOUBT_AFTER {
+            *doubt = Doubt { since: Instant::now(), was_asked: true };
             // Hearsay may have replaced the right address of a seed that was not up yet.
             if let Some(seed) = state.seeds.get(&peer).copied() {
                 state.learned.insert(peer, seed);
@@ -253,24 +298,31 @@ impl Links {
     /// Sends a message without waiting. One that cannot be sent is dropped and counted.
     pub(crate) fn send(&self, to: NodeId, message: Vec<u8>) {
         if message.len() > VALUE_BYTES_MAX {
-            return self.monitor.warn("messages too large to send", Warning::TooLarge(to));
+            self.monitor.warn("messages too large to send", Warning::TooLarge(to));
+            return;
         }
         if to == self.me {
             // The driver is the receiver, and is running.
-            let _ = self.arrivals.send((to, Some(message), None));
+            let _ = self.arrivals.send(Arrival { from: to, message: Some(message), room: None });
             return;
         }
-        let fits = !self.style.is_ordered && message.len() <= DATAGRAM_BYTES_MAX;
-        if let Some((address, is_enveloped)) = fits.then(|| self.address(to).zip(self.form(to))).flatten() {
+
+        let fits_datagram = !self.style.is_ordered && message.len() <= DATAGRAM_BYTES_MAX;
+        if fits_datagram
+            && let Some(address) = self.address(to)
+            && let Some(is_enveloped) = self.form(to)
+        {
             self.tried(to);
             let envelope = is_enveloped.then(|| self.envelope(Some(to)));
-            return self.send_datagram(address, &self.cipher.seal(to, Header::Datagram, envelope, &message));
+            self.send_datagram(address, &self.cipher.seal(to, Header::Datagram, envelope, &message));
+            return;
         }
         let mut state = self.state();
         let queue = self.queue(&mut state, to);
         if queue.bytes + weight(&message) > QUEUE_BYTES_MAX {
             drop(state);
-            return self.monitor.warn("messages dropped at a full link", Warning::FullLink(to));
+            self.monitor.warn("messages dropped at a full link", Warning::FullLink(to));
+            return;
         }
         queue.bytes += weight(&message);
         queue.messages.push_back(message);
@@ -298,7 +350,9 @@ impl Links {
     }
 
     fn send_datagram(&self, mut address: SocketAddr, packet: &[u8]) {
-        if let (IpAddr::V4(ip), true) = (address.ip(), self.listen.is_ipv6()) {
+        if self.listen.is_ipv6()
+            && let IpAddr::V4(ip) = address.ip()
+        {
             // Only Linux takes the plain form on such a socket.
             address.set_ip(ip.to_ipv6_mapped().into());
         }
@@ -350,7 +404,9 @@ impl Links {
                     self.state().reads_envelopes.remove(&from);
                 }
                 if self.reads(from, envelope) {
-                    self.deliver((from, Some(payload.to_vec()), self.reserve(payload).await));
+                    let message = Some(payload.to_vec());
+                    let room = self.reserve(payload).await;
+                    self.deliver(Arrival { from, message, room });
                 }
             }
             Header::Where(node) => {
@@ -359,20 +415,23 @@ impl Links {
                 }
             }
             Header::At(node, address) => self.hear_of(node, address),
-            Header::Ungreeted => drop(self.state().reads_envelopes.remove(&from)),
+            Header::Ungreeted => {
+                self.state().reads_envelopes.remove(&from);
+            }
             // A node is often among its own seeds.
             Header::Who | Header::Here if from == self.me => self.state().is_own_seed = true,
             Header::Who | Header::Here => {
                 // A copy of a node that runs must not get its address before the guards have met.
-                if self.admits(from, envelope) || self.gate.as_ref().is_some_and(|it| !it.has_met(from)) {
+                if self.admits(from, envelope) || self.has_yet_to_meet(from) {
                     self.heard(from, source, envelope);
                 } else {
-                    self.hear_of(from, envelope.and_then(|it| it.advertised).unwrap_or(source));
+                    self.hear_of(from, advertised_or(envelope, source));
                 }
                 if matches!(header, Header::Who) {
                     self.call_out(source, Header::Here);
                 } else {
-                    self.deliver((from, None, self.reserve(&[]).await));
+                    let room = self.reserve(&[]).await;
+                    self.deliver(Arrival { from, message: None, room });
                 }
                 self.greet(from);
             }
@@ -382,12 +441,14 @@ impl Links {
 
     /// Whether a packet is for another node. Its sender is then told who has this address now.
     pub(crate) fn is_misdirected(&self, envelope: Option<Envelope>, sender: SocketAddr) -> bool {
-        let Some(envelope) = envelope.filter(|it| it.to.is_some_and(|to| to != self.me)) else {
+        let receiver = envelope.and_then(|envelope| envelope.to);
+        if receiver.is_none_or(|receiver| receiver == self.me) {
             return false;
-        };
-        match self.style.discovers {
-            true => self.call_out(envelope.advertised.unwrap_or(sender), Header::Here),
-            false => self.monitor.refuse(sender.ip()),
+        }
+        if self.style.discovers {
+            self.call_out(advertised_or(envelope, sender), Header::Here);
+        } else {
+            self.monitor.refuse(sender.ip());
         }
         true
     }

@@ -124,10 +124,12 @@ impl Monitor {
     /// Counts one occurrence under this name, and raises its warning.
     pub(crate) fn warn(&self, name: &'static str, warning: Warning) {
         self.count(name, 1);
-        let (mut state, now) = (self.state(), Instant::now());
+        let mut state = self.state();
+        let now = Instant::now();
         state.raised.retain(|other, at| *other != warning && now - *at < WARNING_LASTS);
-        let is_source = |warning: &&Warning| matches!(warning, Warning::Refused(_));
-        if !is_source(&&warning) || state.raised.keys().filter(is_source).count() < SOURCES_MAX {
+        let names_source = |warning: &Warning| matches!(warning, Warning::Refused(_));
+        let sources = state.raised.keys().filter(|raised| names_source(raised)).count();
+        if !names_source(&warning) || sources < SOURCES_MAX {
             state.raised.insert(warning, now);
         }
     }
@@ -151,8 +153,11 @@ impl Monitor {
     pub(crate) fn warnings(&self, now: Instant) -> BTreeSet<Warning> {
         let state = self.state();
         let recent = state.raised.iter().filter(|(_, at)| now - **at < WARNING_LASTS);
-        let is_slow = state.disk_busy_since.is_some_and(|since| now - since >= DISK_SLOW_AFTER);
-        recent.map(|(warning, _)| *warning).chain(is_slow.then_some(Warning::SlowDisk)).collect()
+        let mut warnings: BTreeSet<Warning> = recent.map(|(warning, _)| *warning).collect();
+        if state.disk_busy_since.is_some_and(|since| now - since >= DISK_SLOW_AFTER) {
+            warnings.insert(Warning::SlowDisk);
+        }
+        warnings
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

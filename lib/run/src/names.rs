@@ -33,14 +33,11 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn check(&self) -> Result<(), String> {
-        let has_port = |name: &&String| {
-            name.rsplit_once(':').is_some_and(|(host, port)| {
-                !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
-            })
-        };
-        let wrong =
-            self.peers.values().chain(&self.seeds).chain(&self.advertised).find(|name| !has_port(name));
-        wrong.map_or(Ok(()), |name| Err(format!("expected HOST:PORT, such as node1:7000, found `{name}`")))
+        let mut names = self.peers.values().chain(&self.seeds).chain(&self.advertised);
+        match names.find(|name| !is_host_and_port(name)) {
+            Some(name) => Err(format!("expected HOST:PORT, such as node1:7000, found `{name}`")),
+            None => Ok(()),
+        }
     }
 
     /// The advertised address, if its name has one yet.
@@ -55,11 +52,17 @@ impl Names {
     }
 }
 
+fn is_host_and_port(name: &str) -> bool {
+    let Some((host, port)) = name.rsplit_once(':') else { return false };
+    !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
+}
+
 /// A node has one socket, so all addresses must be of its family. One on `[::]` has both.
 /// It prefers IPv4, as a peer does that listens on a name.
 fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> Vec<SocketAddr> {
     let has_both = listen.is_ipv6() && listen.ip().is_unspecified();
-    let mut usable = Vec::from_iter(found.filter(|it| has_both || it.is_ipv4() == listen.is_ipv4()));
+    let mut usable =
+        Vec::from_iter(found.filter(|address| has_both || address.is_ipv4() == listen.is_ipv4()));
     usable.sort_by_key(SocketAddr::is_ipv6);
     usable.truncate(ADDRESSES_MAX);
     usable
@@ -69,12 +72,16 @@ fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> Vec<So
 pub(crate) async fn follow(links: Arc<Links>, names: Names) {
     // A node that is its only seed expects no other answer.
     let is_alone = names.seeds.len() == 1;
-    let peers = names.peers.into_iter().filter(|(peer, _)| *peer != links.me);
-    let named =
-        peers.chain(names.advertised.map(|name| (links.me, name))).map(|(peer, name)| (Some(peer), name));
-    let all = named.chain(names.seeds.into_iter().map(|name| (None, name)));
-    let mut tasks: JoinSet<()> =
-        all.map(|(peer, name)| follow_one(Arc::clone(&links), peer, name, is_alone)).collect();
+    let mut tasks = JoinSet::new();
+    for (peer, name) in names.peers.into_iter().filter(|(peer, _)| *peer != links.me) {
+        tasks.spawn(follow_one(Arc::clone(&links), Some(peer), name, is_alone));
+    }
+    if let Some(name) = names.advertised {
+        tasks.spawn(follow_one(Arc::clone(&links), Some(links.me), name, is_alone));
+    }
+    for name in names.seeds {
+        tasks.spawn(follow_one(Arc::clone(&links), None, name, is_alone));
+    }
     if names.is_anonymous {
         tasks.spawn(async move {
             loop {
@@ -86,8 +93,10 @@ pub(crate) async fn follow(links: Arc<Links>, names: Names) {
     tasks.join_all().await;
 }
 
+/// Follows the name of a peer, that of this node, or without `peer` that of a seed.
 async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_alone: bool) {
-    let (began, mut pause) = (Instant::now(), PAUSE_MIN);
+    let began = Instant::now();
+    let mut pause = PAUSE_MIN;
     // Until the socket is known to be writable, datagrams would be dropped.
     let _ = links.ready().await;
     loop {
@@ -96,7 +105,9 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
         match (peer, found.first()) {
             (Some(peer), Some(address)) if peer == links.me => {
                 let mut state = links.state();
-                state.advertised = state.advertised.filter(|known| found.contains(known)).or(Some(*address));
+                if state.advertised.is_none_or(|known| !found.contains(&known)) {
+                    state.advertised = Some(*address);
+                }
             }
             (Some(peer), Some(address)) => {
                 // The order of a name's addresses may change with each lookup.
@@ -107,7 +118,9 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
             }
             (Some(peer), None) => links.monitor.warn("names not resolved", Warning::Unresolved(peer)),
             (None, _) => {
-                found.into_iter().for_each(|address| links.call_out(address, Header::Who));
+                for address in found {
+                    links.call_out(address, Header::Who);
+                }
                 let silence = links.state().heard_at.unwrap_or(began).elapsed();
                 if silence > SILENCE_MAX && !(is_alone && links.state().is_own_seed) {
                     links.monitor.warn("seeds without an answer", Warning::NoSeedAnswers);

@@ -103,7 +103,11 @@ impl<M: Portable> Node<M> {
         look: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (sender, result) = std::sync::mpsc::channel();
-        let _ = self.notices.send(Notice::Inspect(Box::new(move |machine| drop(sender.send(look(machine))))));
+        let inspection = move |machine: &M| {
+            let _ = sender.send(look(machine));
+        };
+        // A node that has stopped drops the sender, which ends the wait below.
+        let _ = self.notices.send(Notice::Inspect(Box::new(inspection)));
         result.recv().map_err(|_| stopped(&self.ending))
     }
 
@@ -116,7 +120,9 @@ impl<M: Portable> Node<M> {
     /// itself. This call never waits for the machine or the disk.
     pub fn warnings(&self) -> BTreeSet<Warning> {
         let mut warnings = self.links.monitor.warnings(Instant::now());
-        warnings.extend(self.links.gate.iter().flat_map(|gate| gate.awaited()).map(Warning::Awaited));
+        if let Some(gate) = &self.links.gate {
+            warnings.extend(gate.awaited().into_iter().map(Warning::Awaited));
+        }
         warnings
     }
 
@@ -127,15 +133,17 @@ impl<M: Portable> Node<M> {
     pub fn stop(self) -> Result<(), Error> {
         let ending = Arc::clone(&self.ending);
         drop(self);
-        ending.get().map_or(Ok(()), |_| Err(stopped(&ending)))
+        if ending.get().is_some() { Err(stopped(&ending)) } else { Ok(()) }
     }
 }
 
 impl<M: Portable> Drop for Node<M> {
     fn drop(&mut self) {
         let _ = self.notices.send(Notice::Stop);
-        // A thread reports its own panic.
-        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+        for thread in self.threads.drain(..) {
+            // A thread reports its own panic.
+            let _ = thread.join();
+        }
     }
 }
 

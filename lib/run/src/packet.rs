@@ -26,6 +26,7 @@ const PLAIN: u8 = 2;
 const ENVELOPED: u8 = 2;
 /// Stands for the receiver in the tag or checksum of such a packet.
 const ANYBODY: NodeId = NodeId(u64::MAX);
+/// The form and the nonce, which are not encrypted.
 const CLEAR_BYTES: usize = 1 + NONCE_LEN;
 /// The most that a packet has besides its payload.
 pub(crate) const OVERHEAD_BYTES_MAX: usize = 128;
@@ -46,9 +47,9 @@ pub(crate) enum Header {
     /// Opens a stream, and names the port on which its sender listens.
     Hello { life: Life, port: u16 },
     /// The payload is the message of this number between the two processes.
-    Numbered { lives: (Life, Life), number: u64 },
+    Numbered { lives: Lives, number: u64 },
     /// All earlier messages between the two processes have arrived.
-    Ack { lives: (Life, Life), next: u64 },
+    Ack { lives: Lives, next: u64 },
     /// The payload is the greeting of the sender's guard.
     Greeting,
     /// A datagram was dropped, because its sender must first be greeted on a stream.
@@ -59,6 +60,13 @@ pub(crate) enum Header {
     Here,
 }
 
+/// The processes at the two ends of a stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lives {
+    pub dialer: Life,
+    pub acceptor: Life,
+}
+
 /// The version of a message, and what else its receiver should know of the sender.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Envelope {
@@ -66,8 +74,15 @@ pub(crate) struct Envelope {
     pub to: Option<NodeId>,
     pub version: u32,
     pub advertised: Option<SocketAddr>,
-    /// The life of a sender with a guard, and the number of its durable records.
-    pub stamp: Option<(Life, u64)>,
+    /// `None` if the sender has no guard.
+    pub stamp: Option<Stamp>,
+}
+
+/// The life of a sender, and the number of its durable records.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    pub life: Life,
+    pub records: u64,
 }
 
 /// An intact packet of this group.
@@ -110,8 +125,10 @@ impl Cipher {
     ) -> Vec<u8> {
         let (form, to) = if envelope.is_some() { (ENVELOPED, ANYBODY) } else { (0, to) };
         let with_body = |start| {
-            let start = encode(&(self.me, header), start);
-            let mut packet = envelope.iter().fold(start, |start, envelope| encode(envelope, start));
+            let mut packet = encode(&(self.me, header), start);
+            if let Some(envelope) = &envelope {
+                packet = encode(envelope, packet);
+            }
             packet.extend_from_slice(payload);
             packet
         };
@@ -122,6 +139,7 @@ impl Cipher {
             packet.extend(self.checksum(to, &packet[1..]));
             return packet;
         };
+
         packet.push(ENCRYPTED + form);
         packet.extend(self.nonce_prefix);
         packet.extend(self.nonce_count.fetch_add(1, Ordering::Relaxed).to_le_bytes());
@@ -139,19 +157,23 @@ impl Cipher {
         let (form, to) = if has_envelope { (ENVELOPED, ANYBODY) } else { (0, self.me) };
         let body = if let Some(key) = &self.key {
             let (clear, body) = packet.split_at_mut_checked(CLEAR_BYTES)?;
-            let nonce = Nonce::try_assume_unique_for_key(clear.strip_prefix(&[ENCRYPTED + form])?).ok()?;
+            let nonce = clear.strip_prefix(&[ENCRYPTED + form])?;
+            let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
             &*key.open_in_place(nonce, Aad::from(to.0.to_le_bytes()), body).ok()?
         } else {
             let (body, checksum) = packet.strip_prefix(&[PLAIN + form])?.split_last_chunk()?;
-            (*checksum == self.checksum(to, body)).then_some(body)?
+            if *checksum != self.checksum(to, body) {
+                return None;
+            }
+            body
         };
-        let ((from, header), mut payload) = postcard::take_from_bytes(body).ok()?;
-        let mut envelope = None;
-        if has_envelope {
-            (envelope, payload) =
-                postcard::take_from_bytes(payload).ok().map(|(it, rest)| (Some(it), rest))?;
+
+        let ((from, header), rest) = postcard::take_from_bytes(body).ok()?;
+        if !has_envelope {
+            return Some(Packet { from, header, envelope: None, payload: rest });
         }
-        Some(Packet { from, header, envelope, payload })
+        let (envelope, payload) = postcard::take_from_bytes(rest).ok()?;
+        Some(Packet { from, header, envelope: Some(envelope), payload })
     }
 
     fn checksum(&self, to: NodeId, body: &[u8]) -> [u8; 4] {

@@ -46,13 +46,15 @@ impl<T> Receiver<T> {
     /// # Errors
     /// [`Error::TimedOut`] or [`Error::Stopped`].
     pub fn wait(&self, limit: Duration) -> Result<T, Error> {
-        let (start, waker) = (Instant::now(), Waker::from(Arc::new(Unpark(thread::current()))));
+        let start = Instant::now();
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let mut next = pin!(tokio::task::unconstrained(self.next()));
         loop {
             if let Poll::Ready(value) = next.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return value;
             }
-            thread::park_timeout(limit.checked_sub(start.elapsed()).ok_or(Error::TimedOut(limit))?);
+            let rest = limit.checked_sub(start.elapsed()).ok_or(Error::TimedOut(limit))?;
+            thread::park_timeout(rest);
         }
     }
 }

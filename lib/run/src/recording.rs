@@ -88,6 +88,7 @@ impl Recording {
         let mut trace =
             TraceWriter::begin_with_pictures(String::new(), &header, self.pictures, self.sentences)
                 .expect(IN_MEMORY);
+
         let me = &self.lanes[0];
         let remark = format!(
             "Only {me} was recorded. The other lanes show what it sent and received, at its own times. \
@@ -98,6 +99,7 @@ impl Recording {
         if lines.len() >= BYTES_MAX {
             trace.remark(&format!("The recording ended at {} MiB.", BYTES_MAX >> 20)).expect(IN_MEMORY);
         }
+
         let mut fingerprint = Fingerprint::default();
         fingerprint.write(lines.as_bytes());
         trace.sink().push_str(lines);
@@ -123,13 +125,17 @@ impl Recording {
     where
         M: Machine<Message: Kinds>,
     {
-        let (mut state, first_send) = (View::default(), self.sends);
+        let first_send = self.sends;
+        let mut state = View::default();
         machine.inspect(&mut state);
         self.write(Self::ME, now, cause, effects, Some(state));
-        for ((from, message), send) in sends(effects).zip((first_send..).map(SendId).map(Some)) {
+
+        // Each message is shown to arrive at once.
+        for ((to, message), number) in sends(effects).zip(first_send..) {
+            let send = Some(SendId(number));
             let input = Input::<Peer<M::Message>>::Receive { from: Self::ME, message: message.clone() };
             let cause = Cause { input: TraceInput::of(&input, send), send };
-            self.write::<Peer<M::Message>>(from, now, &cause, &[], None);
+            self.write::<Peer<M::Message>>(to, now, &cause, &[], None);
         }
     }
 
@@ -142,8 +148,20 @@ impl Recording {
         state: Option<View>,
     ) {
         let kinds: &Vec<_> = &sends(effects).map(|(_, message)| message.kind()).collect();
-        let (number, first_send, role, stamp) = (self.steps, SendId(self.sends), None, None);
-        let step = TraceStep { number, node, time, input, effects, first_send, kinds, role, state, stamp };
+        let number = self.steps;
+        let first_send = SendId(self.sends);
+        let step = TraceStep {
+            number,
+            node,
+            time,
+            input,
+            effects,
+            first_send,
+            kinds,
+            role: None,
+            state,
+            stamp: None,
+        };
         self.lines.step(step).expect(IN_MEMORY);
         if let Some(send) = send {
             self.lines.fate(*send, time, &Fate::Delivered(number)).expect(IN_MEMORY);

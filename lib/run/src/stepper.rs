@@ -10,7 +10,9 @@ use synod_machine::{
 use crate::draw::Draw;
 use crate::recording::Recording;
 
+/// A reading of the clocks that takes longer was interrupted.
 const READING_MAX: Duration = Duration::from_micros(1);
+/// How often the clocks are read for one step at most.
 const READINGS_MAX: u32 = 4;
 
 /// Steps a machine on the caller's thread, with real clocks, timers and random numbers.
@@ -57,7 +59,9 @@ impl<M: Machine<Message: Kinds>> Stepper<M> {
         let cx = Context { me: Self::ME, now, wall, credit: &Unlimited };
         let recorded = self.recording.as_mut().and_then(|recording| recording.input(now, &input));
         self.runner.step(&mut self.machine, &cx, input, &mut self.draw, &mut self.effects);
-        if let Some((recording, input)) = self.recording.as_mut().zip(recorded) {
+        if let Some(recording) = &mut self.recording
+            && let Some(input) = recorded
+        {
             recording.step(now, &input, &self.machine, &self.effects);
         }
         for effect in self.effects.drain(..) {
@@ -112,14 +116,16 @@ impl<M: Machine<Message: Kinds>> Stepper<M> {
 
     /// Reads both clocks again if the thread was interrupted between them.
     fn read_clocks(&self) -> (Mono, Wall) {
-        let (mut before, mut tries) = (self.now(), 1);
+        let mut before = self.now();
+        let mut tries = 1;
         loop {
             let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
             let now = self.now();
             if now.since(before) <= READING_MAX || tries == READINGS_MAX {
                 return (now, Wall { since_epoch, error: self.wall_error });
             }
-            (before, tries) = (now, tries + 1);
+            before = now;
+            tries += 1;
         }
     }
 

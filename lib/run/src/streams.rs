@@ -22,9 +22,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::encoding::{VALUE_BYTES_MAX, decode, encode};
-use crate::links::{Links, Queue, unmapped};
+use crate::links::{Arrival, Links, Queue, unmapped};
 use crate::monitor::Warning;
-use crate::packet::{ENVELOPE_BYTES_MAX, Header, Life, OVERHEAD_BYTES_MAX, Packet};
+use crate::packet::{ENVELOPE_BYTES_MAX, Header, Life, Lives, OVERHEAD_BYTES_MAX, Packet};
 
 const CONNECTIONS_MAX: usize = 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,13 +43,21 @@ const GREETING_BYTES_MAX: usize = 64 << 10;
 /// when it starts.
 const GREETING_RETRY: Duration = Duration::from_secs(5);
 
+/// The wait before a connection is closed whose sender the guard does not admit.
+const NOT_ADMITTED_PAUSE: Duration = Duration::from_millis(100);
+const READ_BUFFER_BYTES: usize = 64 << 10;
+/// The payload of a connection's first packet, if its sender has a guard.
+const WITH_GUARD: [u8; 1] = [1];
+const WITHOUT_GUARD: [u8; 1] = [0];
+
 fn put_frame(out: &mut Vec<u8>, packet: &[u8]) {
     out.extend((packet.len() as u32).to_be_bytes());
     out.extend_from_slice(packet);
 }
 
-fn frame(links: &Links, (to, is_enveloped): (NodeId, bool), header: Header, payload: &[u8]) -> Vec<u8> {
-    let (mut out, envelope) = (Vec::new(), is_enveloped.then(|| links.envelope(Some(to))));
+fn frame(links: &Links, to: NodeId, is_enveloped: bool, header: Header, payload: &[u8]) -> Vec<u8> {
+    let envelope = is_enveloped.then(|| links.envelope(Some(to)));
+    let mut out = Vec::new();
     put_frame(&mut out, &links.cipher.seal(to, header, envelope, payload));
     out
 }
@@ -71,7 +79,7 @@ async fn read_frame(
 
 /// The payload of a connection's first packets.
 fn opening(links: &Links) -> [u8; 1] {
-    [u8::from(links.gate.is_some())]
+    if links.gate.is_some() { WITH_GUARD } else { WITHOUT_GUARD }
 }
 
 /// Exchanges the greetings, if both ends have guards, and notes whether the peer reads envelopes.
@@ -82,12 +90,17 @@ async fn greet(
     theirs: &[u8],
     stream: &mut (impl AsyncRead + AsyncWriteExt + Unpin),
 ) -> io::Result<()> {
-    if let Some(gate) = links.gate.as_ref().filter(|_| theirs == [1]) {
+    if let Some(gate) = &links.gate
+        && theirs == WITH_GUARD
+    {
         let own = encode(&gate.greeting(peer), Vec::new());
-        stream.write_all(&frame(links, (peer, true), Header::Greeting, &own)).await?;
+        stream.write_all(&frame(links, peer, true, Header::Greeting, &own)).await?;
         let packet = timeout(HANDSHAKE_TIMEOUT, read_frame(links, stream, GREETING_BYTES_MAX)).await??;
         let is_greeting = matches!(packet.header, Header::Greeting) && packet.from == peer;
-        let greeting = decode(&packet.payload).filter(|_| is_greeting).ok_or_else(refused)?;
+        if !is_greeting {
+            return Err(refused());
+        }
+        let greeting = decode(&packet.payload).ok_or_else(refused)?;
         if !gate.meet(peer, &greeting, &links.monitor).await {
             return Err(ErrorKind::PermissionDenied.into());
         }
@@ -128,16 +141,19 @@ pub(crate) async fn accept(links: Arc<Links>, listener: TcpListener) {
 
 async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> io::Result<Infallible> {
     stream.set_nodelay(true)?;
-    let mut stream = BufReader::with_capacity(64 << 10, stream);
+    let mut stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
     let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
-    let (peer, Header::Hello { life, port }) = (hello.from, hello.header) else { return Err(refused()) };
-    let (source, lives, to) = (SocketAddr::new(source.ip(), port), (life, links.life), (peer, false));
+    let Header::Hello { life, port } = hello.header else { return Err(refused()) };
+    let peer = hello.from;
+    let source = SocketAddr::new(source.ip(), port);
+    let lives = Lives { dialer: life, acceptor: links.life };
     if links.is_misdirected(hello.envelope, source) {
         return Err(ErrorKind::NotFound.into());
     }
+
     let ack = |payload: &[u8]| {
         let next = *links.state().expected.entry((peer, life)).or_default();
-        frame(links, to, Header::Ack { lives, next }, payload)
+        frame(links, peer, false, Header::Ack { lives, next }, payload)
     };
     stream.write_all(&ack(&opening(links))).await?;
     greet(links, peer, &hello.payload, &mut stream).await?;
@@ -149,7 +165,9 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
     } else {
         links.heard(peer, source, None);
     }
-    let (mut unacknowledged, mut ack_due) = (0, Instant::now());
+
+    let mut unacknowledged = 0;
+    let mut ack_due = Instant::now();
     loop {
         // Under a steady load there is always more to read, so the timeout alone would never pass.
         let is_due = unacknowledged >= WRITE_BYTES || Instant::now() >= ack_due;
@@ -157,22 +175,25 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
             unacknowledged = 0;
             stream.write_all(&ack(&[])).await?;
         }
+
         let read = timeout(ACCEPTOR_SILENCE_MAX, read_frame(links, &mut stream, VALUE_BYTES_MAX));
         let Packet { from, header, envelope, payload: message } = read.await??;
         let number = match header {
-            Header::Numbered { lives: between, number } if (from, between) == (peer, lives) => number,
+            Header::Numbered { lives: between, number } if from == peer && between == lives => number,
             _ => return Err(refused()),
         };
         if !links.admits(peer, envelope) {
             // A founding still waits, or another life has greeted since. The dialer resends.
-            sleep(RETRY_MIN * 10).await;
+            sleep(NOT_ADMITTED_PAUSE).await;
             return Err(ErrorKind::PermissionDenied.into());
         }
         if unacknowledged == 0 {
             ack_due = Instant::now() + ACK_DELAY;
         }
         unacknowledged += message.len() + OVERHEAD_BYTES_MAX;
-        let (room, is_readable) = (links.reserve(&message).await, links.reads(peer, envelope));
+
+        let room = links.reserve(&message).await;
+        let is_readable = links.reads(peer, envelope);
         // An older connection may still carry the same messages.
         let mut state = links.state();
         let expected = state.expected.entry((peer, life)).or_default();
@@ -180,7 +201,7 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
             *expected += 1;
             state.heard_at = Some(std::time::Instant::now());
             if is_readable {
-                links.deliver((peer, Some(message), room));
+                links.deliver(Arrival { from: peer, message: Some(message), room });
             }
         }
     }
@@ -190,19 +211,34 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
 pub(crate) struct Dialer {
     links: Arc<Links>,
     peer: NodeId,
-    /// The peer's process, and the number that the first message in the queue has for it.
-    position: Option<(Life, u64)>,
+    /// `None` until the first connection is open.
+    position: Option<Position>,
     /// How many messages of the queue have been written to that process.
     written: AtomicUsize,
     /// Whether that process reads envelopes.
     is_enveloped: bool,
 }
 
+/// The peer's process, and the number that the first message in the queue has for it.
+#[derive(Clone, Copy)]
+struct Position {
+    life: Life,
+    first: u64,
+}
+
+/// An acknowledgement from the peer's process `life`, which expects the message `next`.
+struct Ack {
+    life: Life,
+    next: u64,
+    payload: Vec<u8>,
+}
+
 impl Dialer {
     pub(crate) async fn run(links: Arc<Links>, peer: NodeId) {
         let mut dialer =
             Dialer { links, peer, position: None, written: AtomicUsize::new(0), is_enveloped: false };
-        let (filled, mut pause) = (dialer.queue(|queue| Arc::clone(&queue.filled)), RETRY_MIN);
+        let filled = dialer.queue(|queue| Arc::clone(&queue.filled));
+        let mut pause = RETRY_MIN;
         loop {
             while dialer.queue(|queue| queue.messages.is_empty() && !queue.is_greeting_due) {
                 filled.notified().await;
@@ -214,21 +250,26 @@ impl Dialer {
             if dialer.dial(&filled).await {
                 pause = RETRY_MIN;
             }
-            if pause == RETRY_MAX && dialer.queue(|queue| queue.messages.is_empty()) {
+
+            let is_unreachable = pause == RETRY_MAX;
+            if is_unreachable && dialer.queue(|queue| queue.messages.is_empty()) {
                 // A node whose address was only learned may have left for good.
                 let is_configured = dialer.links.state().configured.contains_key(&peer);
-                dialer.queue(|queue| queue.is_greeting_due &= is_configured);
+                if !is_configured {
+                    dialer.queue(|queue| queue.is_greeting_due = false);
+                }
                 let _ = timeout(GREETING_RETRY, filled.notified()).await;
                 continue;
             }
-            if pause == RETRY_MAX {
+            if is_unreachable {
                 dialer.links.monitor.warn("connections not opened", Warning::Unreachable(peer));
             }
-            if pause == RETRY_MAX && !dialer.links.style.is_reliable {
+            if is_unreachable && !dialer.links.style.is_reliable {
                 // The messages would be outdated when the peer returns. A new task asks the peer
                 // for its position.
                 let lost = dialer.links.state().queues.remove(&peer).map_or(0, |queue| queue.messages.len());
-                return dialer.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
+                dialer.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
+                return;
             }
             sleep(pause).await;
             pause = RETRY_MAX.min(pause * 2);
@@ -242,9 +283,12 @@ impl Dialer {
     /// Uses one connection until it ends. Returns whether it could be opened.
     async fn dial(&mut self, filled: &Notify) -> bool {
         let Some(address) = self.links.address(self.peer) else { return false };
-        let opened = self.connect(address).await;
-        let Ok(stream) = opened.inspect_err(|error| note_end(&self.links, address, error)) else {
-            return false;
+        let stream = match self.connect(address).await {
+            Ok(stream) => stream,
+            Err(error) => {
+                note_end(&self.links, address, &error);
+                return false;
+            }
         };
         self.queue(|queue| queue.is_greeting_due = false);
         self.links.monitor.clear(Warning::Unreachable(self.peer));
@@ -254,41 +298,45 @@ impl Dialer {
     }
 
     async fn connect(&mut self, address: SocketAddr) -> io::Result<TcpStream> {
-        let (links, peer) = (&*self.links, self.peer);
+        let links = &*self.links;
+        let peer = self.peer;
         links.tried(peer);
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         // The peer learns this node's address from the connection.
         if !links.listen.ip().is_unspecified() && links.listen.is_ipv4() == address.is_ipv4() {
             socket.bind(SocketAddr::new(links.listen.ip(), 0))?;
         }
         let mut stream = timeout(HANDSHAKE_TIMEOUT, socket.connect(address)).await??;
         stream.set_nodelay(true)?;
+
         let hello = Header::Hello { life: links.life, port: links.listen.port() };
-        stream.write_all(&frame(links, (peer, links.style.discovers), hello, &opening(links))).await?;
-        let (life, next, theirs) = timeout(HANDSHAKE_TIMEOUT, self.read_ack(&mut stream)).await??;
+        stream.write_all(&frame(links, peer, links.style.discovers, hello, &opening(links))).await?;
+        let Ack { life, next, payload: theirs } =
+            timeout(HANDSHAKE_TIMEOUT, self.read_ack(&mut stream)).await??;
         greet(links, peer, &theirs, &mut stream).await?;
         self.is_enveloped = !theirs.is_empty();
         if self.is_enveloped {
-            stream.write_all(&frame(links, (peer, true), Header::Here, &[])).await?;
+            stream.write_all(&frame(links, peer, true, Header::Here, &[])).await?;
         }
         links.state().doubts.remove(&peer);
+
         let written = self.written.load(Relaxed);
         let done = match self.position {
-            Some((known, first)) if known == life => next.checked_sub(first).ok_or_else(refused)? as usize,
+            Some(known) if known.life == life => next.checked_sub(known.first).ok_or_else(refused)? as usize,
             // The peer's last process may have taken these, so they must not be sent again.
             _ => written,
         };
         self.queue(|queue| queue.remove(done));
         self.written.store(written.saturating_sub(done), Relaxed);
-        self.position = Some((life, next));
+        self.position = Some(Position { life, first: next });
         Ok(stream)
     }
 
-    async fn read_ack(&self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Life, u64, Vec<u8>)> {
+    async fn read_ack(&self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Ack> {
         let Packet { from, header, payload, .. } = read_frame(&self.links, stream, 0).await?;
         match header {
-            Header::Ack { lives, next } if (from, lives.0) == (self.peer, self.links.life) => {
-                Ok((lives.1, next, payload))
+            Header::Ack { lives, next } if from == self.peer && lives.dialer == self.links.life => {
+                Ok(Ack { life: lives.acceptor, next, payload })
             }
             _ => Err(refused()),
         }
@@ -296,16 +344,20 @@ impl Dialer {
 
     /// Sends messages and takes acknowledgements until the connection ends.
     async fn converse(&mut self, stream: TcpStream, filled: &Notify) -> io::Result<Infallible> {
-        let (life, first) = self.position.expect("a connection has a position");
+        let Position { life, first } = self.position.expect("a connection has a position");
         let (reader, mut writer) = stream.into_split();
         // Counted from `first`. Both halves run in one task, so they never see each other halfway.
-        let (sent, acknowledged) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let sent = AtomicUsize::new(0);
+        let acknowledged = AtomicUsize::new(0);
+        let in_flight = || sent.load(Relaxed) - acknowledged.load(Relaxed);
+
         let send = async {
+            let lives = Lives { dialer: self.links.life, acceptor: life };
             loop {
-                let (mut out, lives) = (Vec::new(), (self.links.life, life));
+                let mut out = Vec::new();
                 let envelope = self.is_enveloped.then(|| self.links.envelope(Some(self.peer)));
                 self.queue(|queue| {
-                    for message in queue.messages.range(sent.load(Relaxed) - acknowledged.load(Relaxed)..) {
+                    for message in queue.messages.range(in_flight()..) {
                         let number = first + sent.fetch_add(1, Relaxed) as u64;
                         let header = Header::Numbered { lives, number };
                         put_frame(&mut out, &self.links.cipher.seal(self.peer, header, envelope, message));
@@ -314,33 +366,36 @@ impl Dialer {
                         }
                     }
                 });
-                self.written.fetch_max(sent.load(Relaxed) - acknowledged.load(Relaxed), Relaxed);
+                self.written.fetch_max(in_flight(), Relaxed);
                 if out.is_empty() {
                     filled.notified().await;
                 }
                 writer.write_all(&out).await?;
             }
         };
+
         let listen = async {
             let mut reader = BufReader::new(reader);
             loop {
                 let slowest = self.queue(|queue| queue.bytes) / BYTES_PER_SECOND_MIN;
                 let limit = SILENCE_MAX + Duration::from_secs(slowest as u64);
-                let (acker, next, _) = timeout(limit, self.read_ack(&mut reader)).await??;
-                if acker != life {
+                let ack = timeout(limit, self.read_ack(&mut reader)).await??;
+                if ack.life != life {
                     return Err(refused());
                 }
                 // It may be ahead of this connection, if an older one has delivered late.
-                let count = (next.saturating_sub(first) as usize).min(sent.load(Relaxed));
-                let new = count.saturating_sub(acknowledged.fetch_max(count, Relaxed));
+                let count = (ack.next.saturating_sub(first) as usize).min(sent.load(Relaxed));
+                let before = acknowledged.fetch_max(count, Relaxed);
+                let new = count.saturating_sub(before);
                 self.written.fetch_sub(new, Relaxed);
                 self.queue(|queue| queue.remove(new));
                 // The peer admits this life, so datagrams may be used again.
                 self.links.state().reads_envelopes.insert(self.peer, self.is_enveloped);
             }
         };
+
         let ended = tokio::select! { ended = send => ended, ended = listen => ended };
-        self.position = Some((life, first + acknowledged.into_inner() as u64));
+        self.position = Some(Position { life, first: first + acknowledged.into_inner() as u64 });
         ended
     }
 }
