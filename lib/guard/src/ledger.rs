@@ -1,6 +1,7 @@
 //! What a guard saves and sends, and the comparison of a node with a sighting of it.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use core::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 use synod_machine::NodeId;
@@ -19,6 +20,7 @@ pub struct Ledger {
     /// Whether the disk began empty, and the node has not been let in yet.
     pub(crate) is_new: bool,
     pub(crate) peers: BTreeMap<NodeId, Sighting>,
+    /// Why an earlier life had to stop, as long as that concerns later ones.
     pub(crate) refusal: Option<Refusal>,
     /// The least number of durable records in the node's own log.
     pub(crate) records: u64,
@@ -92,7 +94,8 @@ impl Identity {
     }
 
     pub(crate) fn take_over(&mut self, life: u64, generation: u64) {
-        (self.disk, self.generation) = (life, generation.max(self.generation));
+        self.disk = life;
+        self.generation = generation.max(self.generation);
     }
 
     /// The sighting of the present life. Only a damaged greeting has none.
@@ -105,9 +108,9 @@ impl Identity {
     /// Only a flaw makes another disk `is_trusted`.
     pub(crate) fn fit(&self, seen: &Sighting, flaws: Flaws, is_trusted: bool) -> Fit {
         match self.generation.cmp(&seen.generation) {
-            core::cmp::Ordering::Greater => Fit::Continues,
-            core::cmp::Ordering::Less if flaws.replaced_node_returns => Fit::Continues,
-            core::cmp::Ordering::Less => Fit::Replaced,
+            Ordering::Greater => Fit::Continues,
+            Ordering::Less if flaws.replaced_node_returns => Fit::Continues,
+            Ordering::Less => Fit::Replaced,
             _ if self.disk != seen.disk && is_trusted => Fit::Continues,
             _ if self.disk != seen.disk => Fit::Other,
             _ if self.includes(seen) || flaws.old_copy_votes => Fit::Continues,

@@ -197,7 +197,8 @@ impl Guard {
             Some(refusal) => return Err(refusal),
             None => {}
         }
-        if let (Some(saved), Some(given)) = (&ledger.own.members, &options.members)
+        if let Some(saved) = &ledger.own.members
+            && let Some(given) = &options.members
             && saved != given
             && !ledger.is_new
             && !options.flaws.any_members
@@ -207,14 +208,28 @@ impl Guard {
         if start.records < ledger.records {
             return Err(Refusal::ShortLog { noted: ledger.records, found: start.records });
         }
+
         ledger.records = start.records;
         ledger.own.members = options.members.clone().or(ledger.own.members);
-        ledger.is_new &= options.members.as_ref().is_none_or(|members| members.len() > 1);
+        // A node without peers has nobody to let it in.
+        if options.members.as_ref().is_some_and(|members| members.len() <= 1) {
+            ledger.is_new = false;
+        }
         ledger.own.begin(start.life, start.records);
-        let (saved, (met, conflicts)) = (ledger.revision, Default::default());
+        let saved = ledger.revision;
         ledger.revision += 1;
-        let (options, shown) = (options.clone(), ledger.own.clone());
-        Ok(Guard { options, start, ledger, saved, shown, met, conflicts, stopped: None, me })
+        let shown = ledger.own.clone();
+        Ok(Guard {
+            options: options.clone(),
+            start,
+            ledger,
+            saved,
+            shown,
+            met: BTreeMap::new(),
+            conflicts: BTreeMap::new(),
+            stopped: None,
+            me,
+        })
     }
 
     /// The greeting for a peer.
@@ -230,14 +245,22 @@ impl Guard {
         if let Some(refusal) = &self.stopped {
             return Err(refusal.clone());
         }
-        self.judge(peer, greeting).inspect_err(|refusal| self.stopped = Some(refusal.clone()))
+        let meeting = self.judge(peer, greeting);
+        if let Err(refusal) = &meeting {
+            self.stopped = Some(refusal.clone());
+        }
+        meeting
     }
 
     fn judge(&mut self, peer: NodeId, Greeting { sender, receiver }: &Greeting) -> Result<Meeting, Refusal> {
         let Some(sighting) = sender.sighting() else { return Ok(Meeting::Outdated) };
-        let (Ledger { own, peers, is_new, .. }, flaws) = (&self.ledger, self.options.flaws);
-        let lists = own.members.as_ref().zip(sender.members.as_ref()).filter(|_| !flaws.any_members);
-        if let Some((_, list)) = lists.filter(|(own, list)| own != list) {
+        let Ledger { own, peers, is_new, .. } = &self.ledger;
+        let flaws = self.options.flaws;
+        if let Some(own_list) = &own.members
+            && let Some(list) = &sender.members
+            && own_list != list
+            && !flaws.any_members
+        {
             return self.conflict(peer, Conflict::Members(list.clone()));
         }
         let seen = peers.get(&peer);
@@ -247,6 +270,7 @@ impl Guard {
         let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));
         // All disks of a younger group have higher generations, so that alone proves nothing.
         let is_known = seen.map_or(peers.is_empty(), |seen| seen.disk == sighting.disk);
+
         match (mine, theirs) {
             (Fit::Continues, Fit::Continues) => return Ok(self.accept(peer, sighting)),
             // That peer stops when it gets this node's greeting, or this greeting is an old one.
@@ -267,7 +291,7 @@ impl Guard {
             (Fit::Old, Fit::Continues) => return self.refuse(Refusal::OldCopy(peer)),
             // The empty disk of a node that does not take over has the lowest generation.
             (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
-                let witness = self.awaited().next().filter(|_| !self.options.is_unanimous);
+                let witness = if self.options.is_unanimous { None } else { self.awaited().next() };
                 return self.refuse(Refusal::EmptyDisk(witness.unwrap_or(peer)));
             }
             (Fit::Replaced, Fit::Continues) if is_known => {
@@ -287,9 +311,13 @@ impl Guard {
         }
         self.met.entry(peer).or_insert(self.saved);
         if self.ledger.is_new && self.awaited().next().is_none() {
-            (self.ledger.is_new, self.ledger.refusal) = (false, None);
+            self.ledger.is_new = false;
+            self.ledger.refusal = None;
             self.ledger.revision += 1;
-            self.met.values_mut().for_each(|revision| *revision = self.ledger.revision);
+            // No peer is admitted until this change is saved.
+            for revision in self.met.values_mut() {
+                *revision = self.ledger.revision;
+            }
         }
         Meeting::Accepted
     }
@@ -299,7 +327,7 @@ impl Guard {
     fn may_take_over(&self, peer: NodeId, fit: Fit, seen: Option<Sighting>, is_known: bool) -> bool {
         let wins_tie = fit == Fit::Other && seen.is_some_and(|seen| seen.disk < self.ledger.own.disk);
         let has_claim = fit == Fit::Old || self.ledger.is_new || (self.options.reclaims && is_known);
-        self.options.takes_over && (wins_tie || !self.has_met(peer) && has_claim)
+        self.options.takes_over && (wins_tie || (has_claim && !self.has_met(peer)))
     }
 
     /// The refusal is saved, since the peer that knows may be down at the next start.
@@ -319,8 +347,10 @@ impl Guard {
         let group: BTreeSet<_> = own.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
         let others = group.into_iter().filter(|node| **node != self.me).count();
         let against = self.conflicts.values().filter(|conflict| **conflict != Conflict::TheirDisk).count();
+        let is_outvoted = against * 2 > others + 1;
         // A node without a past has no reason to trust its own settings more than those of a peer.
-        if against * 2 > others + 1 || (self.ledger.is_new && self.ledger.peers.is_empty()) {
+        let has_no_past = self.ledger.is_new && self.ledger.peers.is_empty();
+        if is_outvoted || has_no_past {
             return Err(Refusal::Conflict(peer, conflict));
         }
         Ok(Meeting::Conflict(conflict))
@@ -365,7 +395,8 @@ impl Guard {
     /// Notes that this ledger is durable.
     pub fn saved(&mut self, ledger: &Ledger) {
         if ledger.revision > self.saved {
-            (self.saved, self.shown) = (ledger.revision, ledger.own.clone());
+            self.saved = ledger.revision;
+            self.shown = ledger.own.clone();
         }
     }
 
@@ -373,7 +404,8 @@ impl Guard {
     /// unanimous, and otherwise the one that has refused an earlier life. A node that must stop
     /// waits for none.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        let (Ledger { is_new, peers, refusal, .. }, options) = (&self.ledger, &self.options);
+        let Ledger { is_new, peers, refusal, .. } = &self.ledger;
+        let options = &self.options;
         let members = options.members.as_ref();
         let witness = match refusal {
             Some(Refusal::EmptyDisk(peer)) if !options.is_unanimous => Some(peer),
@@ -381,7 +413,8 @@ impl Guard {
         };
         let witness = witness.filter(|peer| members.is_none_or(|members| members.contains(peer)));
         let waits = *is_new && self.stopped.is_none() && !options.flaws.empty_disk_votes;
-        let all = members.filter(|_| options.is_unanimous).into_iter().flatten().chain(witness).copied();
+        let founders = if options.is_unanimous { members } else { None };
+        let all = founders.into_iter().flatten().chain(witness).copied();
         all.filter(move |node| waits && *node != self.me && !peers.contains_key(node))
     }
 }
