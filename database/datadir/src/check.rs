@@ -60,6 +60,7 @@ impl Checked {
                 LivesRecord::default()
             }
         };
+
         let path = directory.join("store");
         let unusable = |source| StartError::Engine { path: path.clone(), source };
         let store = CheckedStore::of(&path).map_err(unusable)?;
@@ -67,13 +68,16 @@ impl Checked {
         let founders = Configuration::of(membership.founders.iter().copied().map(NodeId));
         let meta = |name: &[u8]| store.get(Space::Meta, &meta_key(name)).map_err(unusable);
         let mut evidence = LogEvidence::of_store(meta, founders)?;
-        (evidence.note, evidence.committed, evidence.stopped_at) =
-            (lives.log, lives.committed, lives.stopped_at);
+        evidence.note = lives.log;
+        evidence.committed = lives.committed;
+        evidence.stopped_at = lives.stopped_at;
         let mut checked = Checked { identity, membership, lives, log, new_log: None, remnant: None, store };
         checked.new_log = checked.judge_log(config, &evidence, is_forced)?;
         Ok(checked)
     }
 
+    /// Returns what must take the place of the log; `None` if it stays. After a loss this also sets
+    /// the condition in which the member starts, and its remnant.
     fn judge_log(
         &mut self,
         config: &MemberConfig,
@@ -93,6 +97,7 @@ impl Checked {
             }
             _ => return Ok(None),
         };
+
         let path = config.data_dir.join("member").join("wal");
         if self.identity.is_none() {
             return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
@@ -110,10 +115,11 @@ impl Checked {
                 _ => {}
             }
             let has_lost_more = self.lives.guard.condition != Condition::Sound;
-            self.remnant = evidence.remnant(&corrected).filter(|_| !has_lost_more);
+            self.remnant = if has_lost_more { None } else { evidence.remnant(&corrected) };
         }
         // The disk of a linked log may only not be mounted.
-        if self.log.directory.is_none() && (is_stuck || (!is_forced && path.is_symlink())) {
+        let may_be_unmounted = || !is_forced && path.is_symlink();
+        if self.log.directory.is_none() && (is_stuck || may_be_unmounted()) {
             return Err(StartError::LogLost { path });
         }
         if is_stuck {
@@ -129,8 +135,11 @@ impl Checked {
             tracing::warn!(damage, "the log is damaged, but this member no longer needs what is missing");
             return Ok(Some(new_log));
         }
+
         // The error may pass, and the logs of the other members may have it too.
-        if let Some(error) = self.log.damage.take_if(|it| !is_forced && matches!(it, LogError::Io { .. })) {
+        if !is_forced
+            && let Some(error) = self.log.damage.take_if(|damage| matches!(damage, LogError::Io { .. }))
+        {
             return Err(StartError::Log(error));
         }
         tracing::warn!(
@@ -148,11 +157,14 @@ impl Checked {
     /// and then the saved members are newer.
     fn is_alone(&self, log: &NewLog) -> bool {
         let Membership { members, member_id, index, .. } = &self.membership;
-        members.len() == 1 || (log.voters.iter().eq([&NodeId(*member_id)]) && *index <= log.last.0)
+        let is_only_voter = log.voters.iter().eq([&NodeId(*member_id)]);
+        let log_has_newest_list = *index <= log.last.0;
+        members.len() == 1 || (is_only_voter && log_has_newest_list)
     }
 
     fn describe_damage(&self) -> String {
-        let (found, noted) = (&self.log.found, self.lives.log.map_or(0, |note| note.records));
+        let found = &self.log.found;
+        let noted = self.lives.log.map_or(0, |note| note.records);
         match (&self.log.damage, found.records) {
             (Some(damage), _) => damage.to_string(),
             (None, None) => "it has no segments".to_owned(),
@@ -185,9 +197,10 @@ fn unreadable_refusal(config: &MemberConfig, damage: &str) -> String {
 
 /// Why a single voter does not start, and what its operator can do.
 fn refusal(config: &MemberConfig, damage: &str, log: &NewLog) -> String {
-    let mark = match force_mark::can_be_forced(&config.data_dir) {
-        true => String::new(),
-        false => format!("delete {} and ", force_mark::path(&config.data_dir).display()),
+    let mark = if force_mark::can_be_forced(&config.data_dir) {
+        String::new()
+    } else {
+        format!("delete {} and ", force_mark::path(&config.data_dir).display())
     };
     format!(
         "{damage}. Acknowledged writes after entry {} may be missing, and no other member votes. Nothing was changed. Put \

@@ -11,6 +11,7 @@ use crate::config::{StartError, directory_error};
 /// Stands between the text and its checksum.
 const CHECKSUM: &str = " checksum ";
 
+/// Replaces the file `name`. A crash leaves the old text or the new one.
 pub fn write(directory: &Path, name: &str, text: &str) -> Result<(), StartError> {
     let failed = directory_error(directory);
     let fresh = directory.join(format!("{name}.new"));
@@ -22,7 +23,10 @@ pub fn write(directory: &Path, name: &str, text: &str) -> Result<(), StartError>
 /// Creates a file without a checksum, durably but not atomically.
 pub fn create(path: &Path, content: impl Read) -> io::Result<()> {
     fill(path, content)?;
-    path.parent().map_or(Ok(()), |directory| fs::File::open(directory)?.sync_all())
+    if let Some(directory) = path.parent() {
+        fs::File::open(directory)?.sync_all()?;
+    }
+    Ok(())
 }
 
 /// The sync is made on the descriptor that wrote. Some file systems report a failed write only

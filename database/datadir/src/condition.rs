@@ -15,6 +15,7 @@ use crate::removal::{self, Proof};
 
 const FILE: &str = removal::CONDITION;
 const RECOVERING: &str = "recovering";
+const DIVERGED: &str = "diverged";
 
 /// The condition of the member in this directory. The `copy` in its lives counts if the file is
 /// missing or damaged. Damage that the copy does not explain counts as the worst condition.
@@ -31,12 +32,16 @@ pub fn read(directory: &Path, copy: Condition) -> Result<Condition, StartError> 
 /// Saves a condition, durably.
 pub fn write(directory: &Path, condition: Condition) -> Result<(), StartError> {
     match condition {
-        Condition::Sound => match removal::remove(&directory.join(FILE), Proof::HoldsNoData) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.and_then(|()| fs::File::open(directory)?.sync_all()),
-        }
-        .map_err(directory_error(directory)),
+        Condition::Sound => remove(directory).map_err(directory_error(directory)),
         Condition::Recovering => checked_file::write(directory, FILE, RECOVERING),
-        _ => checked_file::write(directory, FILE, "diverged"),
+        _ => checked_file::write(directory, FILE, DIVERGED),
+    }
+}
+
+fn remove(directory: &Path) -> io::Result<()> {
+    match removal::remove(&directory.join(FILE), Proof::HoldsNoData) {
+        Ok(()) => fs::File::open(directory)?.sync_all(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
     }
 }

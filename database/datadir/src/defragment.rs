@@ -42,6 +42,7 @@ pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
             "it belongs to another user, who could not read the new files: run this as that user",
         );
     }
+
     // A running member holds this lock of its log.
     let lock = fs::OpenOptions::new().append(true).create(true).open(member.join("wal").join("LOCK"));
     let lock = lock.map_err(failed)?;
@@ -54,6 +55,7 @@ pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
         }
         Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
     }
+
     Reserve::of(data_dir).release();
     let unusable = |source| StartError::Engine { path: path.clone(), source };
     let engine = FjallKv::open(&path, FjallOptions::default()).map_err(unusable)?;

@@ -57,7 +57,7 @@ pub fn force_new_cluster(config: &MemberConfig) -> Result<bool, StartError> {
     force_new_cluster_with(config, &Survivors::new())
 }
 
-/// The same, but the `survivors` stay as observers.
+/// As [`force_new_cluster`], but the `survivors` stay as observers.
 ///
 /// # Errors
 /// When the member could not start either, or when keys or changes of the survivors would be lost.
@@ -66,8 +66,8 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
         return Ok(false);
     }
     let directory = config.data_dir.join("member");
-    let DataDir { mut log, saved, replica, mut lives, .. } =
-        open_checked(config, Checked::of(config, true)?, |_| ())?;
+    let checked = Checked::of(config, true)?;
+    let DataDir { mut log, saved, replica, mut lives, .. } = open_checked(config, checked, |_| ())?;
     let mut members = config.listed();
     for url in members.values_mut().flat_map(|member| &mut member.peer_urls) {
         *url = peer_url::normalize(url).unwrap_or_else(|| url.clone());
@@ -83,13 +83,17 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
     };
     log.append(&writes.iter().map(Write::to_record).collect::<Vec<_>>())?;
     log.sync()?;
-    (lives.committed, lives.stopped_at) = (last, None);
+
+    lives.committed = last;
+    lives.stopped_at = None;
     // The operator overrules every peer that knows of a loss.
     lives.guard.reinstate(last.index);
     lives.write(&directory)?;
     condition::write(&directory, lives.guard.condition)?;
     // After a power cut the directory may know of a later list than the log has.
-    if let Some(mut known) = Membership::read(&config.data_dir)?.filter(|known| known.index >= last.index.0) {
+    if let Some(mut known) = Membership::read(&config.data_dir)?
+        && known.index >= last.index.0
+    {
         known.index = last.index.0;
         membership::replace(&directory, &known)?;
     }

@@ -72,9 +72,10 @@ impl Reserve {
 
     /// Removes the file if the disk has too few free bytes.
     pub fn release_bytes(&self) {
-        if self.disk().is_ok_and(DiskSpace::lacks_bytes)
-            && removal::remove(&self.0, Proof::HoldsNoData).is_ok()
-        {
+        if !self.disk().is_ok_and(DiskSpace::lacks_bytes) {
+            return;
+        }
+        if removal::remove(&self.0, Proof::HoldsNoData).is_ok() {
             tracing::warn!(
                 file = %self.0.display(),
                 "the disk is nearly full, so the member uses its reserve; it makes a new one when there is room"

@@ -6,7 +6,6 @@
 //! votes, though its name is right. Its new directory id gives it away, and it must recover.
 
 use std::fs;
-
 use std::path::Path;
 
 use synod_transport::random;
@@ -46,7 +45,7 @@ pub fn exists(directory: &Path) -> bool {
     directory.join(FILE).exists()
 }
 
-/// The same, also if the file is lost.
+/// As [`exists`], but also true if the identity is lost and the lives are left.
 pub fn has_existed(directory: &Path) -> bool {
     exists(directory) || LivesRecord::directory_id(directory).is_some()
 }
@@ -62,11 +61,13 @@ pub fn read(
 ) -> Result<Option<Identity>, StartError> {
     let path = directory.join(FILE);
     let found = checked_file::read(&path).map_err(directory_error(directory))?;
-    let fields = found.as_deref().and_then(checked_file::verify).and_then(|text| text.split_once(DIRECTORY));
-    let written = fields.and_then(|(owner, id)| Some((owner.to_owned(), u64::from_str_radix(id, 16).ok()?)));
+    let written = found.as_deref().and_then(parse);
     let is_lost = written.is_none();
-    let derived =
-        || Some((owner(known?.cluster_id, known?.member_id), LivesRecord::directory_id(directory)?));
+    let derived = || {
+        let known = known?;
+        let id = LivesRecord::directory_id(directory)?;
+        Some((owner(known.cluster_id, known.member_id), id))
+    };
     let Some((found, id)) = written.or_else(derived) else {
         if let Some(found) = found {
             return Err(StartError::IdentityDamaged { path, found: found.trim_end().to_owned() });
@@ -81,6 +82,13 @@ pub fn read(
         return Err(StartError::Foreign { path: config.data_dir.clone(), found, expected });
     }
     Ok(Some(Identity { id, is_lost }))
+}
+
+/// The owner and the directory's id in the content of the file; `None` if it is damaged.
+fn parse(content: &str) -> Option<(String, u64)> {
+    let (owner, id) = checked_file::verify(content)?.split_once(DIRECTORY)?;
+    let id = u64::from_str_radix(id, 16).ok()?;
+    Some((owner.to_owned(), id))
 }
 
 /// The id of the cluster that a data directory belongs to, if it has one that can be read.

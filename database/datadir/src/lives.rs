@@ -64,7 +64,9 @@ pub struct LivesFile {
 struct Written {
     /// The lives of peers that are durable.
     peers: BTreeMap<NodeId, Life>,
+    /// What the file of the condition says; `None` if that is not certain.
     condition: Option<Condition>,
+    /// The last content of [`RECENT_FILE`].
     recent: Vec<u8>,
     /// The member has ended, and its directory may belong to the next one.
     is_closed: bool,
@@ -86,7 +88,8 @@ impl LivesRecord {
 
     /// The id of the directory, if its lives can be read.
     pub(crate) fn directory_id(directory: &Path) -> Option<u64> {
-        let record = LivesRecord::decode(unpack(&read_sound(directory).ok()??)?)?;
+        let text = read_sound(directory).ok().flatten()?;
+        let record = unpack(&text).and_then(LivesRecord::decode)?;
         Some(record.guard.lives.present(0).directory)
     }
 
@@ -107,7 +110,9 @@ impl LivesRecord {
         };
         // Without it the record is older, and still true.
         let recent = fs::read_to_string(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
-        recent.and_then(|recent| record.merge_recent(recent));
+        if let Some(recent) = recent {
+            record.merge_recent(recent);
+        }
         Ok(record)
     }
 
@@ -123,14 +128,21 @@ impl LivesRecord {
         (self.log, self.guard.condition).encode(&mut bytes);
         encode_durable(self.log, &mut bytes);
         let text = STANDARD.encode(bytes);
-        [COPY_FILE, FILE].into_iter().try_for_each(|name| checked_file::write(directory, name, &text))
+        checked_file::write(directory, COPY_FILE, &text)?;
+        checked_file::write(directory, FILE, &text)
     }
 
     fn decode(mut bytes: Bytes) -> Option<LivesRecord> {
-        let mut flag = || bool::decode(&mut bytes);
-        let (_, is_restored, is_upgraded) = (flag()?, flag()?, flag()?);
+        // Whether there is a `stopped_at`, which itself comes later.
+        bool::decode(&mut bytes)?;
+        let is_restored = bool::decode(&mut bytes)?;
+        let is_upgraded = bool::decode(&mut bytes)?;
         let (committed, lives) = Codec::decode(&mut bytes)?;
-        let (mut guard, mut stopped_at, mut log) = (Guard::new(lives), None, None);
+
+        // The file of an older version ends before one of these parts.
+        let mut guard = Guard::new(lives);
+        let mut stopped_at = None;
+        let mut log = None;
         if !bytes.is_empty() {
             (guard.incarnations, stopped_at) = Codec::decode(&mut bytes)?;
         }
@@ -152,7 +164,9 @@ impl LivesRecord {
         let mut bytes = vec![VERSION];
         self.guard.lives.life().tag.encode(&mut bytes);
         self.committed.encode(&mut bytes);
-        self.guard.lives.sightings().iter().for_each(|(peer, seen)| (*peer, *seen).encode(&mut bytes));
+        for (peer, seen) in self.guard.lives.sightings() {
+            (*peer, *seen).encode(&mut bytes);
+        }
         (NO_PEER, self.log).encode(&mut bytes);
         encode_durable(self.log, &mut bytes);
         bytes
@@ -160,7 +174,10 @@ impl LivesRecord {
 
     /// Takes over the recent numbers, if they belong to the same life.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
-        u64::decode(&mut bytes).filter(|tag| *tag == self.guard.lives.life().tag)?;
+        let tag = u64::decode(&mut bytes)?;
+        if tag != self.guard.lives.life().tag {
+            return None;
+        }
         self.committed = self.committed.max(EntryId::decode(&mut bytes)?);
         while let Some(peer) = NodeId::decode(&mut bytes).filter(|peer| *peer != NO_PEER) {
             self.guard.lives.advance(peer, Sighting::decode(&mut bytes)?);
@@ -177,7 +194,7 @@ impl LivesFile {
         record.guard.begin(synod_transport::random(), records);
         record.stopped_at = None;
         // The file of any other condition is written again, since it may be damaged.
-        let condition = Some(record.guard.condition).filter(|condition| *condition == Condition::Sound);
+        let condition = (record.guard.condition == Condition::Sound).then_some(Condition::Sound);
         let written = Written { condition, ..Written::default() };
         let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::new(written) };
         file.save()?;

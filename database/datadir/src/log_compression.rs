@@ -62,7 +62,9 @@ impl Compressor {
     pub fn compress(&mut self, log: &Log, writes: &mut [Bytes]) {
         let segment = Some(log.segment_start());
         if self.segment != segment {
-            (self.segment, self.stream, self.saved_bytes) = (segment, None, 0);
+            self.segment = segment;
+            self.stream = None;
+            self.saved_bytes = 0;
         }
         let bytes_max = writes.iter().map(|write| frame_bytes(compressed_bytes_max(write.len()))).sum();
         if log.room_in_block(bytes_max).is_none() {
@@ -71,12 +73,12 @@ impl Compressor {
         }
         let saved_bytes_max = SAVED_SEGMENTS_MAX * log.options().segment_bytes;
         for write in writes.iter_mut().filter(|write| write.len() >= WRITE_BYTES_MIN) {
-            let size = usize::from(write.len() >= SAMPLE_BYTES_MIN);
-            if self.saved_bytes < saved_bytes_max && self.samplers[size].admits(write.len()) {
+            let class = usize::from(write.len() >= SAMPLE_BYTES_MIN);
+            if self.saved_bytes < saved_bytes_max && self.samplers[class].admits(write.len()) {
                 let record = self.record_of(write);
                 let saved_bytes = write.len().saturating_sub(record.len());
                 self.saved_bytes += saved_bytes;
-                self.samplers[size].count(write.len(), saved_bytes);
+                self.samplers[class].count(write.len(), saved_bytes);
                 *write = record;
             }
         }
@@ -87,7 +89,8 @@ impl Compressor {
         let bytes_max = compressed_bytes_max(write.len());
         let mut record = Vec::with_capacity(bytes_max);
         if self.stream_bytes >= STREAM_BYTES {
-            (self.stream, self.stream_bytes) = (None, 0);
+            self.stream = None;
+            self.stream_bytes = 0;
         }
         self.stream_bytes += write.len();
         record.push(if self.stream.is_some() { LATER_TAG } else { FIRST_TAG });

@@ -85,7 +85,10 @@ impl LogDirectory {
             let copied = File::open(log.join(&name)).and_then(|file| checked_file::create(&copy, file));
             copied.map_err(file_error(&copy))?;
         }
-        target.ancestors().take(2).try_for_each(sync_directory)?;
+        sync_directory(&target)?;
+        if let Some(parent) = target.parent() {
+            sync_directory(parent)?;
+        }
         if log.exists() {
             removal::remove(&log, Proof::Unfinished).map_err(file_error(&log))?;
         }

@@ -47,8 +47,8 @@ pub fn read_log(data_dir: &Path) -> Result<ReadLog, StartError> {
     }
 }
 
-/// The same without any write, not even to the lock file. A file that cannot be read counts as
-/// damaged.
+/// As [`read_log`], without any write, not even to the lock file. A file that cannot be read counts
+/// as damaged.
 ///
 /// # Errors
 /// When its member runs, or when another version has written it.
@@ -94,13 +94,14 @@ impl ReadLog {
 
     /// Its sound writes, and those in which a flipped bit can be corrected.
     pub(crate) fn corrected(&self) -> Result<FoundLog, StartError> {
-        let read = |directory: &Arc<dyn Directory>| sound_writes(Remains::read_corrected(&**directory)?);
-        self.directory.as_ref().map_or_else(|| Ok(self.found.clone()), read)
+        let Some(directory) = &self.directory else { return Ok(self.found.clone()) };
+        sound_writes(Remains::read_corrected(&**directory)?)
     }
 
     fn read_whole(&mut self, directory: &Arc<dyn Directory>) -> Result<(), StartError> {
         let (checked, recovered) = Log::check(Arc::clone(directory))?;
-        (self.torn, self.leftovers) = (recovered.torn().cloned(), recovered.leftovers().to_vec());
+        self.torn = recovered.torn().cloned();
+        self.leftovers = recovered.leftovers().to_vec();
         self.found.records = Some(recovered.next_number().0 - 1);
         let mut decompressor = Decompressor::default();
         for record in recovered {
@@ -115,15 +116,20 @@ impl ReadLog {
 
 fn sound_writes(remains: Remains) -> Result<FoundLog, StartError> {
     let mut found = FoundLog::default();
-    (found.records, found.is_damaged) = (remains.next.map(|next| next.0 - 1), true);
-    let (mut decompressor, mut next) = (Decompressor::default(), RecordNumber::FIRST);
+    found.records = remains.next.map(|next| next.0 - 1);
+    found.is_damaged = true;
+
+    let mut decompressor = Decompressor::default();
+    let mut expected = RecordNumber::FIRST;
     for (number, bytes) in remains.records {
-        if std::mem::replace(&mut next, number.after(1)) != number {
+        if number != expected {
             // A compressed record may refer to the missing ones, and is lost with them.
             decompressor = Decompressor::default();
         }
+        expected = number.after(1);
         if let Some(write) = decompress(&mut decompressor, bytes) {
-            found.push(number.0, Write::decode(write).ok_or(StartError::Record { record: number.0 })?);
+            let write = Write::decode(write).ok_or(StartError::Record { record: number.0 })?;
+            found.push(number.0, write);
         }
     }
     Ok(found)

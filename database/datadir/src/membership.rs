@@ -111,7 +111,8 @@ impl Membership {
     #[deprecated(note = "use `to_text_with`")]
     pub fn to_text(&self, has_leader: bool, survivor: Option<&Survivor>) -> String {
         let mut data = PeerData::default();
-        (data.has_leader, data.survivor) = (has_leader, survivor.cloned());
+        data.has_leader = has_leader;
+        data.survivor = survivor.cloned();
         self.to_text_with(&data)
     }
 
@@ -142,9 +143,11 @@ impl Membership {
     /// What such a text says about the data of the member that gave it.
     #[doc(hidden)]
     pub fn peer_data(text: &[u8]) -> Option<PeerData> {
-        let (document, mut data): (Value, _) = (serde_json::from_slice(text).ok()?, PeerData::default());
-        [data.has_leader, data.is_recovering, data.has_damage] =
-            ["has_leader", "is_recovering", "has_damage"].map(|name| document[name] == true);
+        let document: Value = serde_json::from_slice(text).ok()?;
+        let mut data = PeerData::default();
+        data.has_leader = document["has_leader"] == true;
+        data.is_recovering = document["is_recovering"] == true;
+        data.has_damage = document["has_damage"] == true;
         data.voters = match document["voters"].as_array() {
             Some(voters) => voters.iter().map(|voter| id(voter).map(NodeId)).collect::<Option<_>>()?,
             // Older versions name none.
@@ -166,7 +169,8 @@ impl Membership {
     #[doc(hidden)]
     pub fn survivor(text: &[u8]) -> Option<Survivor> {
         let document: Value = serde_json::from_slice(text).ok()?;
-        Survivor::decoded(BASE64.decode(document["survivor"].as_str()?).ok()?)
+        let encoded = document["survivor"].as_str()?;
+        Survivor::decoded(BASE64.decode(encoded).ok()?)
     }
 
     /// Whether the member that gave such a text knows a leader.
@@ -273,7 +277,9 @@ fn with_data(mut document: Value, data: &PeerData) -> String {
 }
 
 fn from_json(document: &Value) -> Option<Membership> {
-    document["version"].as_u64().filter(|version| *version == VERSION)?;
+    if document["version"].as_u64() != Some(VERSION) {
+        return None;
+    }
     let member = |member: &Value| {
         let urls = member["peer_urls"].as_array()?.iter().map(|url| url.as_str().map(str::to_owned));
         Some(KnownMember {

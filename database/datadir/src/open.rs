@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,7 +65,8 @@ pub fn open(
     config: &MemberConfig,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<DataDir, StartError> {
-    let (on_commit, store) = (Arc::new(on_commit), config.data_dir.join("member").join("store"));
+    let on_commit = Arc::new(on_commit);
+    let store = config.data_dir.join("member").join("store");
     let attempt = || {
         let on_commit = Arc::clone(&on_commit);
         open_checked(config, Checked::of(config, false)?, move |took| on_commit(took))
@@ -74,7 +75,11 @@ pub fn open(
     loop {
         match attempt() {
             Err(error) if error.is_unreadable() && retries.should_retry(&error) => {}
-            Err(damage) if damage.is_damage() && restore_tables(&store).is_ok_and(|tables| tables > 0) => {
+            Err(damage) if damage.is_damage() => {
+                let has_restored = restore_tables(&store).is_ok_and(|tables| tables > 0);
+                if !has_restored {
+                    return Err(damage);
+                }
                 tracing::warn!(%damage, "restored damaged tables of the store without a loss; check the disk");
                 return attempt();
             }
@@ -93,18 +98,21 @@ pub(crate) fn open_checked(
     Reserve::of(&config.data_dir).release();
     let directory = config.data_dir.join("member");
     let log_path = directory.join("wal");
+    let store_path = directory.join("store");
     let locked = match log.directory.take() {
         Some(locked) => locked,
         None => Arc::new(DiskDirectory::open(&log_path)?),
     };
+
     // The store comes first, because its opening makes further checks.
     let (mut replica, views, commit_progress) =
-        open_store(config, &membership.founders, (store, directory.join("store")), on_commit)?;
+        open_store(config, &membership.founders, store, &store_path, on_commit)?;
     restrict_access(&directory);
     salvage::remove_leftovers(&directory);
     if log_path.is_symlink() {
         restrict_access(&log_path);
     }
+
     let replaced_after = new_log.as_ref().map(|new| new.after);
     if let Some(new_log) = new_log {
         if lives.guard.condition != Condition::Sound {
@@ -114,6 +122,7 @@ pub(crate) fn open_checked(
     }
     let (log, saved) = open_log(locked, log)?;
     let former_records = replaced_after.unwrap_or(records_of(&log));
+
     // Only the first released version did not save the members.
     if identity.is_some() && !membership::exists_in(&directory) {
         placeholder::postpone(&directory)?;
@@ -126,14 +135,15 @@ pub(crate) fn open_checked(
             id
         }
     };
+
     let stopped_at = lives.stopped_at.filter(|records| *records == records_of(&log));
     crate::outcomes::recall(&mut replica, &directory, &saved, stopped_at);
     let replayed = replay(&mut replica, &saved, records_of(&log), &lives);
-    let may_be_behind = replayed.map_err(|error| damage_or(error, &views, &directory.join("store")))?;
+    let may_be_behind = replayed.map_err(|error| damage_or(error, &views, &store_path))?;
     if replica.cluster().level > Level::FIRST || !placeholder::is_postponed(&directory) {
         placeholder::create(&directory)?;
     }
-    let boot = replica.start_state().map_err(|error| damage_or(error, &views, &directory.join("store")))?;
+    let boot = replica.start_state().map_err(|error| damage_or(error, &views, &store_path))?;
     Ok(DataDir {
         id,
         membership,
@@ -210,12 +220,14 @@ fn open_log(directory: Arc<dyn Directory>, read: ReadLog) -> Result<(Log, Vec<Wr
 fn open_store(
     config: &MemberConfig,
     founders: &[u64],
-    (store, path): (CheckedStore, PathBuf),
+    store: CheckedStore,
+    path: &Path,
     on_commit: impl Fn(Duration) + Send + Sync + 'static,
 ) -> Result<(Replica<Engine>, FjallViews, Arc<Progress>), StartError> {
     let rebuilt = Vec::from_iter(store.damage().cloned());
     let options = FjallOptions { cache_bytes: config.cache_bytes, layer_bytes: layer_bytes(config) };
-    let engine = store.open(options).map_err(|source| StartError::Engine { path: path.clone(), source })?;
+    let engine =
+        store.open(options).map_err(|source| StartError::Engine { path: path.to_owned(), source })?;
     for damage in rebuilt {
         tracing::warn!(%damage, "rebuilt a file of the store from the others, so no action is needed");
     }
@@ -226,7 +238,7 @@ fn open_store(
     let mut replica_config = ReplicaConfig::new(NodeId(config.member_id), bootstrap);
     replica_config.persist_entries = config.snapshot_entries;
     replica_config.quota_bytes_max = config.quota_bytes;
-    let replica = Replica::open(replica_config, engine).map_err(|error| damage_or(error, &views, &path))?;
+    let replica = Replica::open(replica_config, engine).map_err(|error| damage_or(error, &views, path))?;
     Ok((replica, views, commit_progress))
 }
 
@@ -239,12 +251,13 @@ fn damage_or(error: StoreError, views: &FjallViews, path: &Path) -> StartError {
 /// version created, may be open to them.
 fn restrict_access(directory: &Path) {
     let Ok(found) = fs::metadata(directory) else { return };
-    let (mode, closed) = (found.permissions().mode() & 0o777, fs::Permissions::from_mode(0o700));
+    let mode = found.permissions().mode() & 0o777;
     if mode & 0o077 == 0 {
         return;
     }
-    let (shown, rights) = (directory.display(), format!("{mode:o}"));
-    match fs::set_permissions(directory, closed) {
+    let shown = directory.display();
+    let rights = format!("{mode:o}");
+    match fs::set_permissions(directory, fs::Permissions::from_mode(0o700)) {
         Ok(()) => tracing::info!(directory = %shown, rights, "closed the directory to other users"),
         Err(error) => {
             tracing::warn!(directory = %shown, rights, %error, "other users may read the directory: close it to them");
@@ -260,6 +273,7 @@ fn layer_bytes(config: &MemberConfig) -> u64 {
     layer_bytes_of(rank)
 }
 
+/// Four, five and six fifths of the default in turn.
 fn layer_bytes_of(rank: usize) -> u64 {
     FjallOptions::default().layer_bytes / 5 * (4 + rank as u64 % 3)
 }

@@ -48,7 +48,8 @@ impl Saved {
 
     fn read(path: &Path) -> Option<Saved> {
         let content = fs::read_to_string(path).ok()?;
-        let mut bytes = STANDARD.decode(checked_file::verify(&content)?).ok()?.into();
+        let text = checked_file::verify(&content)?;
+        let mut bytes = STANDARD.decode(text).ok()?.into();
         if u8::decode(&mut bytes)? != VERSION {
             return None;
         }
@@ -92,6 +93,7 @@ struct Written {
     content: Vec<u8>,
     /// The time of the first write since the last sync, at an only copy.
     unsynced_since: Option<Instant>,
+    /// For each file, whether the directory was synced after it, so that its name is durable.
     has_synced_names: [bool; 2],
     /// The member has ended, and its directory may belong to the next one.
     is_closed: bool,

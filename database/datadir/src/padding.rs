@@ -16,6 +16,7 @@ use synod_storage::wal::format::{BLOCK_BYTES, FRAME_HEADER_BYTES, frame_bytes};
 
 /// No write begins with it, because its first byte is its version.
 const TAG: u8 = 0xff;
+/// The tag and the length.
 const HEAD_BYTES: usize = 5;
 /// Beyond this, padding saves less than a sixth of the writes, and still makes the log longer.
 const SYNC_BYTES_MAX: usize = 2 * BLOCK_BYTES;
@@ -26,11 +27,13 @@ const PADDING_BYTES_MAX: usize = BLOCK_BYTES / 4 * 3;
 /// would not fit into its block and over a quarter of the block is used. So padding at most doubles
 /// their size. `appended` is the number of bytes that were appended for the same sync before.
 pub fn pad(log: &Log, appended: usize, writes: &mut [Bytes]) {
-    let bytes = writes.iter().map(|write| frame_bytes(write.len())).sum();
-    let room =
-        log.room_in_block(bytes).filter(|room| (HEAD_BYTES..bytes.min(PADDING_BYTES_MAX)).contains(room));
-    let last = writes.last_mut().filter(|_| appended + bytes <= SYNC_BYTES_MAX);
-    let (Some(room), Some(last)) = (room, last) else { return };
+    let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
+    let Some(room) = log.room_in_block(bytes) else { return };
+    let is_worth_it = (HEAD_BYTES..bytes.min(PADDING_BYTES_MAX)).contains(&room);
+    if !is_worth_it || appended + bytes > SYNC_BYTES_MAX {
+        return;
+    }
+    let Some(last) = writes.last_mut() else { return };
     let length = frame_bytes(last.len()) - FRAME_HEADER_BYTES + room;
     let mut padded = Vec::with_capacity(length);
     padded.put_u8(TAG);

@@ -54,9 +54,12 @@ fn host_and_port(text: &str) -> Option<Address> {
         Some(inner) if inner.parse::<Ipv6Addr>().is_err() => inner,
         _ => host,
     };
-    let authority: Authority =
-        format!("{}:{port}", if host.is_empty() { "localhost" } else { host }).parse().ok()?;
-    if host.contains('@') { None } else { authority.as_str().parse().ok() }
+    if host.contains('@') {
+        return None;
+    }
+    let host = if host.is_empty() { "localhost" } else { host };
+    let authority: Authority = format!("{host}:{port}").parse().ok()?;
+    authority.as_str().parse().ok()
 }
 
 #[cfg(test)]

@@ -74,11 +74,7 @@ fn write(member: &Path, name: &str) -> Result<(), StartError> {
         file.write_all([TITLE, EXPLANATION].concat().as_bytes())?;
         file.sync_all()?;
         if path.exists() {
-            // An earlier file of that name may be a backup too.
-            let names =
-                [FOREIGN.to_owned()].into_iter().chain((2..).map(|number| format!("{FOREIGN}.{number}")));
-            let moved =
-                names.map(|name| snap.join(name)).find(|path| !path.exists()).expect("numbers do not end");
+            let moved = unused_path(&snap);
             fs::rename(&path, &moved)?;
             tracing::warn!(
                 path = %moved.display(),
@@ -87,9 +83,17 @@ fn write(member: &Path, name: &str) -> Result<(), StartError> {
             );
         }
         fs::rename(&fresh, &path)?;
-        [&snap, member].into_iter().try_for_each(|directory| File::open(directory)?.sync_all())
+        File::open(&snap)?.sync_all()?;
+        File::open(member)?.sync_all()
     };
     replace().map_err(directory_error(&snap))
+}
+
+/// A free name for a foreign file. An earlier one may be a backup too, so it is not replaced.
+fn unused_path(snap: &Path) -> PathBuf {
+    let numbered = (2..).map(|number| format!("{FOREIGN}.{number}"));
+    let names = [FOREIGN.to_owned()].into_iter().chain(numbered);
+    names.map(|name| snap.join(name)).find(|path| !path.exists()).expect("numbers do not end")
 }
 
 #[cfg(test)]

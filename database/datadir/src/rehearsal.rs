@@ -44,11 +44,8 @@ impl Rehearsal {
         let finished = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]));
         let store = finished.and_then(|(_, engine)| Store::open(engine));
         let marks = etcd_file.map(|file| file.marks.take()).unwrap_or_default();
-        Ok(Self {
-            marks,
-            store: store.map_err(|error| file_error(path)(io::Error::other(error)))?,
-            directory,
-        })
+        let store = store.map_err(|error| file_error(path)(io::Error::other(error)))?;
+        Ok(Self { store, marks, directory })
     }
 
     /// Imports only the users and leases of a file of etcd, into memory.
@@ -57,8 +54,10 @@ impl Rehearsal {
     /// When a restore would refuse them.
     pub fn check_users(path: &Path) -> Result<(), RestoreError> {
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
-        let file = EtcdFile::open(path, options, &mut Vec::new())?;
-        file.map_or(Ok(()), |file| file.begin_import(MemoryKv::default(), &mut Vec::new()).map(drop))
+        if let Some(file) = EtcdFile::open(path, options, &mut Vec::new())? {
+            file.begin_import(MemoryKv::default(), &mut Vec::new())?;
+        }
+        Ok(())
     }
 
     /// The store as it was imported.
@@ -109,5 +108,6 @@ impl Rehearsal {
 pub fn hash_file(path: &Path, revision: i64) -> Result<(i64, RevisionHash), RestoreError> {
     let rehearsal = Rehearsal::of(path, &std::env::temp_dir())?;
     let hash = rehearsal.store.view().hash_kv(revision);
-    Ok((rehearsal.revision(), hash.map_err(|error| file_error(path)(io::Error::other(error)))?))
+    let hash = hash.map_err(|error| file_error(path)(io::Error::other(error)))?;
+    Ok((rehearsal.revision(), hash))
 }

@@ -6,7 +6,7 @@
 //! A member is restored into a directory of another name, which is renamed once all of it is
 //! durable. The next restore removes the remains of a crash.
 
-use std::fs::{self};
+use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -33,7 +33,7 @@ pub fn restore(config: &MemberConfig, path: &Path) -> Result<Restored, RestoreEr
     restore_with(config, path, RestoreOptions::default()).map(|(restored, _)| restored)
 }
 
-/// Does the same with `options`. Also returns notes for the operator.
+/// As [`restore`], with `options`. Also returns notes for the operator.
 ///
 /// # Errors
 /// [`RestoreError`]; then no member was created.
@@ -106,7 +106,9 @@ pub fn restore_and_continue(
         return Err(RestoreError::Exists(config.data_dir.clone()));
     }
     let log_directory = LogDirectory::of(&config.data_dir, plan.wal_dir.as_deref())?;
-    log_directory.as_ref().map_or(Ok(()), LogDirectory::check_empty)?;
+    if let Some(directory) = &log_directory {
+        directory.check_empty()?;
+    }
     let mut notes = Vec::new();
     let mut source = match EtcdFile::open(path, plan.options, &mut notes)? {
         Some(file) => {
@@ -115,10 +117,13 @@ pub fn restore_and_continue(
         }
         None => Source::Synod(Box::new(SnapshotFile::open(path, !plan.options.skip_hash_check)?)),
     };
+
     let fresh = config.data_dir.join(removal::RESTORING);
     new_member::clear(&fresh)?;
-    let created = create(config, &fresh, (&mut source, later), plan, &mut notes).and_then(|restored| {
-        log_directory.map_or(Ok(()), |directory| directory.receive_log(&fresh))?;
+    let created = create(config, &fresh, &mut source, later, plan, &mut notes).and_then(|restored| {
+        if let Some(directory) = log_directory {
+            directory.receive_log(&fresh)?;
+        }
         Ok(restored)
     });
     let restored = created.inspect_err(|_| {
@@ -137,12 +142,14 @@ const ALL_KEYS: &str = "the snapshot is of a divided keyspace, and this member g
 fn create(
     config: &MemberConfig,
     fresh: &Path,
-    (source, later): (&mut Source, &mut Continuation<'_>),
+    source: &mut Source,
+    later: &mut Continuation<'_>,
     plan: &RestorePlan,
     notes: &mut Vec<String>,
 ) -> Result<Restored, RestoreError> {
     let engine = new_member::open_engine(fresh)?;
-    let (me, members) = (NodeId(config.member_id), config.listed().into_keys().collect());
+    let me = NodeId(config.member_id);
+    let members = config.listed().into_keys().collect();
     let divides = (1..config.members.len()).contains(&(plan.copies as usize));
     let mut division = None;
     let mut founding = match source {
@@ -159,7 +166,8 @@ fn create(
             snapshot.restore(engine, fresh, division.as_ref().map(|division| (division, me)))?
         }
     };
-    let config = &MemberConfig { cluster_id: config.cluster_id ^ later(&mut founding)?, ..config.clone() };
+    let distinction = later(&mut founding)?;
+    let config = &MemberConfig { cluster_id: config.cluster_id ^ distinction, ..config.clone() };
     // Before the sample: members may have kept different parts of the history that this drops.
     if let amount @ 1.. = plan.bump_revision {
         founding.bump_revision(amount).map_err(|error| match error {
@@ -176,13 +184,15 @@ fn create(
     if let Some(division) = division {
         founding.divide(division, me).map_err(StartError::Store)?;
     }
+
     let configuration = raft::Configuration::of(config.listed().into_keys());
     let (restored, engine) = founding.finish_with_engine(configuration).map_err(StartError::Store)?;
     if divides && has_all_keys {
         // Most of the disk space belongs to the keys of the other members.
         engine.views().defragment()?;
     }
-    notes.extend(new_member::check_new_store(engine, config.quota_bytes).map_err(StartError::Store)?);
+    let quota_note = new_member::check_new_store(engine, config.quota_bytes).map_err(StartError::Store)?;
+    notes.extend(quota_note);
     new_member::complete(config, fresh, &restored, restored.point.term)?;
     Ok(restored)
 }

@@ -105,7 +105,8 @@ fn last_entry(writes: &[Write]) -> Option<EntryId> {
 
 fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport, StartError> {
     let refused = |path: &Path, text: &str| Err(directory_error(path)(io::Error::other(text.to_owned())));
-    let (member, parent) = (data_dir.join("member"), output.parent().unwrap_or(output).join("."));
+    let member = data_dir.join("member");
+    let parent = output.parent().unwrap_or(output).join(".");
     if !member.join("store").is_dir() {
         return refused(data_dir, "expected the data directory of a member, found no member/store in it");
     }
@@ -113,25 +114,33 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
         let text = format!("{} exists: move it away, or name another file with --output", output.display());
         return Err(StartError::Config(text));
     }
+
     let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
     let store = member.join("store");
     let mut log = inspect_log(data_dir)?;
     // The store and the log have all that a snapshot needs of the small files.
     let membership = Membership::read_if_sound(&member).unwrap_or_default();
-    let founders = membership.iter().flat_map(|it| it.founders.iter().copied().map(NodeId));
-    let (founders, me) = (Configuration::of(founders), membership.as_ref().map_or(0, |it| it.member_id));
+    let founders = membership.iter().flat_map(|known| &known.founders);
+    let founders = Configuration::of(founders.copied().map(NodeId));
+    let me = membership.as_ref().map_or(0, |known| known.member_id);
     let lives = LivesRecord::directory_id(&member).and_then(|id| LivesRecord::read(&member, id).ok());
     let lives = lives.unwrap_or_default();
+
     let mut open = |name, keeps_blocks| {
-        SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, (&mut log, &founders, &lives))
+        SoundParts::open(&store, &scratch.path().join(name), keeps_blocks, &mut log, &founders, &lives)
     };
     let mut parts = open("store", true)?;
     if !parts.knows_position && parts.has_lost_one_flush {
         // That table was the newest one, so the log may still have all its changes.
-        parts =
-            open("older", false).ok().filter(|it| it.has_whole_log && it.has_lost_one_flush).unwrap_or(parts);
+        if let Ok(older) = open("older", false)
+            && older.has_whole_log
+            && older.has_lost_one_flush
+        {
+            parts = older;
+        }
     }
     let SoundParts { engine, writes, has_whole_log, mut left_out, .. } = parts;
+
     let mut replica = Replica::open(ReplicaConfig::new(NodeId(me), founders), engine)?;
     if replica.is_divided() {
         return refused(
@@ -166,10 +175,12 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
              depends on lost data"
         ));
     }
+
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
     write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;
     let all = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
-    let (revision, keys) = (salvaged.view().revision(), salvaged.view().range(&all)?.count as u64);
+    let revision = salvaged.view().revision();
+    let keys = salvaged.view().range(&all)?.count as u64;
     Ok(SalvageReport { revision, keys, left_out: [salvaged.left_out.clone(), left_out].concat() })
 }
 
@@ -193,7 +204,9 @@ impl SoundParts {
         path: &Path,
         scratch: &Path,
         keeps_blocks: bool,
-        (log, founders, lives): (&mut ReadLog, &Configuration, &LivesRecord),
+        log: &mut ReadLog,
+        founders: &Configuration,
+        lives: &LivesRecord,
     ) -> Result<SoundParts, StartError> {
         let unusable = |source| StartError::Engine { path: path.to_owned(), source };
         let Remains { engine, tables, are_flushes, lost, .. } =
@@ -210,9 +223,11 @@ impl SoundParts {
         let lost = if keeps_blocks { &lost[..] } else { &[] };
         let (has_fitted, left_out) =
             if tables.is_empty() { (true, Vec::new()) } else { store.reconcile(lost)? };
+
         let mut evidence = LogEvidence::of_store(|name| store.meta(name), founders.clone())?;
-        (evidence.note, evidence.committed, evidence.stopped_at) =
-            (lives.log, lives.committed, lives.stopped_at);
+        evidence.note = lives.log;
+        evidence.committed = lives.committed;
+        evidence.stopped_at = lives.stopped_at;
         let knows_position = has_fitted && evidence.applied.index.0 >= store.applied_index();
         if evidence.judge(&log.found) != LogVerdict::Sound {
             log.found = log.corrected()?;
@@ -224,7 +239,8 @@ impl SoundParts {
             LogVerdict::Lost(new) => (new.writes, false),
             _ => (Vec::new(), false),
         };
-        let (engine, has_lost_one_flush) = (store.into_engine(), are_flushes && tables.len() == 1);
+        let engine = store.into_engine();
+        let has_lost_one_flush = are_flushes && tables.len() == 1;
         Ok(SoundParts { engine, has_lost_one_flush, knows_position, writes, has_whole_log, left_out })
     }
 }
@@ -232,8 +248,9 @@ impl SoundParts {
 /// Writes a snapshot to `part`, and then moves it to `output`.
 fn write_snapshot(view: &StoreView, part: &Path, output: &Path) -> Result<(), StartError> {
     let mut file = fs::File::create_new(part).map_err(directory_error(part))?;
-    let (mut written, pages) = (Ok(()), None::<fn() -> Result<_, StoreError>>);
-    snapshot_file::write(view, pages, |piece| {
+    let mut written = Ok(());
+    let no_pages = None::<fn() -> Result<_, StoreError>>;
+    snapshot_file::write(view, no_pages, |piece| {
         written = file.write_all(&piece);
         written.is_ok()
     })?;

@@ -68,8 +68,10 @@ impl SavedCopies {
     /// # Errors
     /// When a file cannot be removed.
     pub fn remove_before(&self, whole_at: Revision) -> io::Result<()> {
-        let mut older = self.revisions().into_iter().filter(|revision| *revision < whole_at);
-        older.try_for_each(|revision| remove(&self.path(revision), Proof::Superseded { revision, whole_at }))
+        for revision in self.revisions().into_iter().filter(|revision| *revision < whole_at) {
+            remove(&self.path(revision), Proof::Superseded { revision, whole_at })?;
+        }
+        Ok(())
     }
 
     fn write<S: Reader>(&self, view: &View<S>, file: &File) -> io::Result<()> {
@@ -87,7 +89,9 @@ impl SavedCopies {
 
     fn revisions(&self) -> Vec<Revision> {
         let revision_of = |entry: fs::DirEntry| {
-            entry.file_name().to_str()?.strip_prefix(SAVED_COPY_PREFIX)?.strip_suffix(".db")?.parse().ok()
+            let name = entry.file_name();
+            let revision = name.to_str()?.strip_prefix(SAVED_COPY_PREFIX)?.strip_suffix(".db")?;
+            revision.parse().ok()
         };
         fs::read_dir(&self.directory).into_iter().flatten().flatten().filter_map(revision_of).collect()
     }

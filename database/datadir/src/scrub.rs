@@ -26,12 +26,16 @@ pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<
     let mut segments = Vec::from_iter(segments.filter(|path| is_segment(path)));
     // A segment must reach up to the next one, so that is read first.
     segments.sort_unstable_by(|one, other| other.cmp(one));
+
     // A file that is being written looks damaged, but not twice at one place.
-    let (mut damaged, mut next) = (damaged_small_files(&member.join("store")), None);
+    let mut damaged = damaged_small_files(&member.join("store"));
     damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
     let others = OTHER_FILES.iter().map(|name| member.join(name));
     damaged.extend(others.filter(|path| read_error_of(path).is_some()));
+
     let mut buffer = Vec::new();
+    // The first record of the following segment, unless that is damaged.
+    let mut next = None;
     for path in CHECKED_FILES.iter().map(|name| member.join(name)).chain(segments) {
         let (bytes, has_failed) = read_from_disk_into(&path, &mut buffer);
         let place = find_damage(&path, bytes, next);
@@ -60,17 +64,22 @@ fn is_own(segment: &Path, header: &SegmentHeader) -> bool {
 
 /// The offset of the first damage in a file. `next` is the first record of the next segment.
 fn find_damage(path: &Path, bytes: &[u8], next: Option<RecordNumber>) -> Option<u64> {
+    if !is_segment(path) {
+        let is_damaged = checked_file::verify(&String::from_utf8_lossy(bytes)).is_none();
+        return is_damaged.then_some(0);
+    }
     match SegmentHeader::decode(bytes) {
-        _ if !is_segment(path) => {
-            checked_file::verify(&String::from_utf8_lossy(bytes)).is_none().then_some(0)
-        }
         // A recycled file keeps its content until it is used again.
         Ok(header) if !is_own(path, &header) => next.is_some().then_some(0),
         Ok(header) => scan(bytes, &header, next).err().map(|damage| damage.offset),
         // The segment after the last one is filled with zeros in advance.
-        // Whole chunks are compared, which is many times faster than a test of each byte.
-        Err(_) => (next.is_some() || bytes.chunks(ZEROS.len()).any(|it| !ZEROS.starts_with(it))).then_some(0),
+        Err(_) => (next.is_some() || !is_blank(bytes)).then_some(0),
     }
+}
+
+/// Whole chunks are compared, which is many times faster than a test of each byte.
+fn is_blank(bytes: &[u8]) -> bool {
+    bytes.chunks(ZEROS.len()).all(|chunk| ZEROS.starts_with(chunk))
 }
 
 #[cfg(test)]

@@ -33,7 +33,8 @@ pub fn prepare(data_dir: &Path, membership: &Membership) -> Result<(), StartErro
 /// # Errors
 /// When the directories cannot be renamed.
 pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
-    let (member, next) = (data_dir.join("member"), data_dir.join(NEXT));
+    let member = data_dir.join("member");
+    let next = data_dir.join(NEXT);
     if !membership::exists_in(&next) {
         return Ok(false);
     }
@@ -59,7 +60,8 @@ pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
 
 /// Moves a log on a disk of its own into the subdirectory `name` there. Both links stay right.
 fn move_linked_log(member: &Path, next: &Path, name: &str) -> io::Result<()> {
-    let (link, next_link) = (member.join("wal"), next.join("wal"));
+    let link = member.join("wal");
+    let next_link = next.join("wal");
     if !next_link.is_symlink() {
         if !link.is_symlink() {
             return Ok(());
@@ -67,12 +69,14 @@ fn move_linked_log(member: &Path, next: &Path, name: &str) -> io::Result<()> {
         symlink(fs::read_link(&link)?, &next_link)?;
         sync(next)?;
     }
+
     let log = member.join(fs::read_link(&next_link)?);
     if let Ok(within) = std::path::absolute(&log)?.strip_prefix(std::path::absolute(member)?) {
         // The log moves with its member.
         fs::create_dir_all(next.join(within))?;
         return replace_link(&link, within);
     }
+
     let kept = log.join(name);
     fs::create_dir_all(&kept)?;
     for entry in fs::read_dir(&log)? {

@@ -68,7 +68,8 @@ pub fn write<S: Reader, E: From<StoreError>>(
     let mut digest = digest::Context::new(&digest::SHA256);
     let mut bytes = 0;
     let mut cursor = Some(SnapshotCursor::default());
-    let mut piece = if pages.is_some() { DIVIDED_HEADER } else { HEADER }.to_vec();
+    let header = if pages.is_some() { DIVIDED_HEADER } else { HEADER };
+    let mut piece = header.to_vec();
     loop {
         let chunk = match (cursor.take(), &mut pages) {
             (Some(at), pages) => {
@@ -91,6 +92,7 @@ pub fn write<S: Reader, E: From<StoreError>>(
             return Ok(());
         }
     }
+
     piece.resize(padding_bytes(bytes) as usize, 0);
     digest.update(&piece);
     piece.extend_from_slice(digest.finish().as_ref());
@@ -116,9 +118,11 @@ pub fn check<S: Reader>(view: &View<S>) -> Result<(), StoreError> {
 /// When they are damaged.
 #[doc(hidden)]
 pub fn revision_of(beginning: &[u8]) -> Result<Option<i64>, StoreError> {
-    let first = beginning.get(HEADER.len()..).and_then(<[u8]>::split_first_chunk);
-    let chunk = first.and_then(|(length, rest)| rest.get(..u32::from_le_bytes(*length) as usize));
-    chunk.map(|chunk| Ok(ChunkSummary::of(&Bytes::copy_from_slice(chunk))?.revision)).transpose()
+    let Some(chunks) = beginning.get(HEADER.len()..) else { return Ok(None) };
+    let Some((length, rest)) = chunks.split_first_chunk() else { return Ok(None) };
+    let Some(chunk) = rest.get(..u32::from_le_bytes(*length) as usize) else { return Ok(None) };
+    let summary = ChunkSummary::of(&Bytes::copy_from_slice(chunk))?;
+    Ok(Some(summary.revision))
 }
 
 /// Restores all keys of a snapshot into a store in the empty `directory`, without making a member.
@@ -127,7 +131,9 @@ pub fn revision_of(beginning: &[u8]) -> Result<Option<i64>, StoreError> {
 /// When the file cannot be restored there.
 #[doc(hidden)]
 pub fn unpack(path: &Path, directory: &Path) -> Result<Founding<FjallKv>, RestoreError> {
-    SnapshotFile::open(path, true)?.restore(new_member::open_engine(directory)?, directory, None)
+    let mut file = SnapshotFile::open(path, true)?;
+    let engine = new_member::open_engine(directory)?;
+    file.restore(engine, directory, None)
 }
 
 /// Zeros that follow this many bytes.
@@ -180,7 +186,12 @@ impl SnapshotFile {
         if let Some((division, member)) = part {
             restoring.keep_part(division, member);
         }
-        while !restoring.accept(&self.next()?).map_err(|error| self.refused(error))? {
+        loop {
+            let chunk = self.next()?;
+            let is_complete = restoring.accept(&chunk).map_err(|error| self.refused(error))?;
+            if is_complete {
+                break;
+            }
             if self.is_divided && free_bytes(directory).map_err(file_error(directory))? < FREE_BYTES_MIN {
                 let text = format!(
                     "the disk is full after {} of the snapshot's {} MB. Use a larger disk, or more members \
@@ -220,6 +231,7 @@ impl SnapshotFile {
                 break chunk;
             }
         };
+
         let compacted = ChunkSummary::compacted(&last).map_err(|error| self.refused(error))?;
         let mut order = PageOrder::new(compacted, status.revision);
         while self.is_divided && order.wanted().is_some() {
@@ -247,7 +259,8 @@ impl SnapshotFile {
     fn end(&mut self) -> Result<(), RestoreError> {
         self.take(padding_bytes(self.read_bytes))?;
         let expected = self.digest.clone().finish();
-        if self.take(DIGEST_BYTES)? != expected.as_ref() && self.checks_hash {
+        let found = self.take(DIGEST_BYTES)?;
+        if self.checks_hash && found != expected.as_ref() {
             return Err(self.broken("its SHA-256 does not fit its bytes"));
         }
         match self.file_bytes - self.read_bytes {

@@ -42,7 +42,8 @@ impl TimedKv {
         let began = Instant::now();
         let outcome = commit(&mut self.engine)?;
         (self.on_commit)(began.elapsed());
-        self.persisted().map(|_| outcome)
+        self.persisted()?;
+        Ok(outcome)
     }
 }
 

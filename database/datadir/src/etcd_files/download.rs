@@ -41,12 +41,12 @@ impl Download {
     ///
     /// # Errors
     /// When the disk fails, or the pieces are not a whole snapshot.
-    pub fn of(mut pieces: impl Iterator<Item = Bytes>, directory: &Path) -> Result<Download, RestoreError> {
+    pub fn of(pieces: impl Iterator<Item = Bytes>, directory: &Path) -> Result<Download, RestoreError> {
         let mut file = tempfile::tempfile_in(directory).map_err(file_error(directory))?;
-        pieces
-            .try_for_each(|piece| file.write_all(&piece))
-            .and_then(|()| file.rewind())
-            .map_err(file_error(directory))?;
+        for piece in pieces {
+            file.write_all(&piece).map_err(file_error(directory))?;
+        }
+        file.rewind().map_err(file_error(directory))?;
         Download::of_file(file, Path::new(NAME))
     }
 
@@ -65,17 +65,23 @@ impl Download {
     /// # Errors
     /// When the snapshot is damaged, or has keys or values that are too large.
     pub fn read(&self, mut take: impl FnMut(Vec<KeyChange>) -> ControlFlow<()>) -> Result<(), RestoreError> {
-        let (reader, damaged) = (self.file.reader()?, |error| self.file.damaged(error));
-        let (mut page, mut bytes, mut last) = (Vec::new(), 0, 0);
+        let reader = self.file.reader()?;
+        let damaged = |error| self.file.damaged(error);
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        let mut last_revision = 0;
         for entry in reader.bucket(b"key").map_err(damaged)? {
             let (key, value) = entry.map_err(damaged)?;
-            let (size, change) = match (value.len(), self.file.change_of(&key, value)) {
+            let size = value.len();
+            let change = match self.file.change_of(&key, value) {
                 // It may be removing a value that is too large, so the next snapshot can succeed.
-                (_, Err(_)) if self.file.is_compacting()? => return Err(refused("etcd is still compacting")),
-                (size, change) => (size, change?),
+                Err(_) if self.file.is_compacting()? => return Err(refused("etcd is still compacting")),
+                change => change?,
             };
-            let may_split =
-                std::mem::replace(&mut last, change.kv.mod_revision) < last || last <= self.compacted;
+
+            let revision = change.kv.mod_revision;
+            let may_split = revision > last_revision || revision <= self.compacted;
+            last_revision = revision;
             if may_split && (bytes >= PAGE_BYTES_MAX || page.len() >= PAGE_CHANGES_MAX) {
                 bytes = 0;
                 if take(std::mem::take(&mut page)).is_break() {
@@ -85,7 +91,10 @@ impl Download {
             bytes += size;
             page.push(change);
         }
-        let _ = [page, Vec::new()].into_iter().try_for_each(take);
+        if take(page).is_continue() {
+            // Nothing follows the empty page, so its answer does not matter.
+            let _ = take(Vec::new());
+        }
         Ok(())
     }
 }

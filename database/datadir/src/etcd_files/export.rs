@@ -68,7 +68,8 @@ pub fn export_changes<S: Reader, E: From<ExportError>>(
     changes: impl FnOnce(Add<'_>) -> Result<(), E>,
     write: impl FnMut(Bytes) -> bool,
 ) -> Result<(), E> {
-    let (mut sorter, mut newest) = (Sorter::new(directory, SORT_BYTES_MAX), view.compacted().max(1));
+    let mut sorter = Sorter::new(directory, SORT_BYTES_MAX);
+    let mut newest = view.compacted().max(1);
     changes(&mut |change| {
         newest = newest.max(change.kv.mod_revision);
         push(&mut sorter, change)
@@ -89,8 +90,10 @@ fn write_file<S: Reader>(
     let auth = auth_of(view)?;
     let mut digest = digest::Context::new(&digest::SHA256);
     let mut piece = BytesMut::new();
-    let mut send =
-        |piece: &mut BytesMut| write(piece.split().freeze()).then_some(()).ok_or(ExportError::Gone);
+    let mut send = |piece: &mut BytesMut| {
+        let is_taken = write(piece.split().freeze());
+        if is_taken { Ok(()) } else { Err(ExportError::Gone) }
+    };
     bbolt::write(
         |buckets| {
             for bucket in BUCKETS {
@@ -139,16 +142,19 @@ pub(super) fn visit_changes(
     changes: &Sorted,
     mut visit: impl FnMut(RevisionKey, Bytes) -> Result<(), ExportError>,
 ) -> Result<(), ExportError> {
-    let mut last = (0, 0);
+    let mut last_main = 0;
+    let mut last_sub = 0;
     changes.visit(|at, value| {
         let Some((main, rest)) = at.split_first_chunk() else { return Ok(()) };
         let Some((sub, key)) = rest.split_first_chunk() else { return Ok(()) };
-        let (main, mut sub) = (i64::from_be_bytes(*main), i64::from(u32::from_be_bytes(*sub)));
+        let main = i64::from_be_bytes(*main);
+        let mut sub = i64::from(u32::from_be_bytes(*sub));
         // Deletions that share a position are numbered here.
-        if last.0 == main && sub <= last.1 {
-            sub = last.1 + 1;
+        if main == last_main && sub <= last_sub {
+            sub = last_sub + 1;
         }
-        last = (main, sub);
+        last_main = main;
+        last_sub = sub;
         visit(RevisionKey { main, sub, deleted: !key.is_empty() }, value)
     })
 }

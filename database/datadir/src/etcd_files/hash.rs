@@ -27,14 +27,18 @@ pub fn etcd_hash<S: Reader>(
     requested: i64,
     directory: PathBuf,
 ) -> Result<u32, ExportError> {
-    let (compacted, revision) = (view.compacted(), view.resolve(requested)?);
-    let (mut sorter, mut last_changes) = (Sorter::new(directory, SORT_BYTES_MAX), HashMap::new());
+    let compacted = view.compacted();
+    let revision = view.resolve(requested)?;
+    let mut sorter = Sorter::new(directory, SORT_BYTES_MAX);
+    // The position of the last change of each key, from the compacted revision on.
+    let mut last_changes = HashMap::new();
     let mut add = |change: KeyChange| {
-        let at = (change.kv.mod_revision, i64::from(change.sub_revision));
-        if at.0 > revision {
+        let main = change.kv.mod_revision;
+        if main > revision {
             return Ok(());
         }
-        if compacted > 0 && at.0 >= compacted {
+        if compacted > 0 && main >= compacted {
+            let at = (main, i64::from(change.sub_revision));
             let last = last_changes.entry(Box::<[u8]>::from(&change.kv.key[..])).or_insert(at);
             *last = at.max(*last);
         }
@@ -42,12 +46,18 @@ pub fn etcd_hash<S: Reader>(
     };
     marks.iter().cloned().try_for_each(&mut add)?;
     view.changes(add)?;
-    let ([mut hash, mut hash_if_empty], mut is_empty) = ([crc32c::crc32c(b"key"); 2], true);
+
+    // Whether any key exists is known only at the end, so both hashes are computed.
+    let mut hash = crc32c::crc32c(b"key");
+    let mut hash_if_empty = hash;
+    let mut is_empty = true;
     visit_changes(&sorter.finish(), |at, value| {
         let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
         let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
         let append = |hash| crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
-        is_empty &= !is_live;
+        if is_live {
+            is_empty = false;
+        }
         if at.main > compacted || is_live {
             hash = append(hash);
         }

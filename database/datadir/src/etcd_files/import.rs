@@ -18,7 +18,8 @@ use synod_storage::mvcc::{KeyChange, KeyValue, StoreError};
 
 use super::limits::{Oversized, is_oversized};
 use super::{
-    FINISHED_COMPACTION, INDEX, Lease, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION, TERM, users,
+    FINISHED_COMPACTION, INDEX, Lease, REVISION_MARK, RevisionKey, SCHEDULED_COMPACTION, STORAGE_VERSION,
+    TERM, users,
 };
 use crate::placeholder;
 use crate::restore_error::{RestoreError, file_error};
@@ -92,7 +93,7 @@ impl EtcdFile {
         Self::of(file, path, options, notes)
     }
 
-    /// The same for a file that is open.
+    /// As [`EtcdFile::open`], for a file that is open already. `path` is for messages.
     pub(super) fn of(
         file: File,
         path: &Path,
@@ -114,13 +115,16 @@ impl EtcdFile {
         if has_hash && pages_bytes > file_bytes - DIGEST_BYTES {
             return Err(etcd_file.broken("it is cut off"));
         }
-        match (options.skip_hash_check, has_hash) {
-            (true, _) => {}
-            (false, true) => etcd_file.check_hash(file_bytes - DIGEST_BYTES)?,
-            (false, false) => notes.push(format!(
+        if options.skip_hash_check {
+            return Ok(Some(etcd_file));
+        }
+        if has_hash {
+            etcd_file.check_hash(file_bytes - DIGEST_BYTES)?;
+        } else {
+            notes.push(format!(
                 "{} has no checksum, as the `member/snap/db` of a member. Its pages are checked, its values cannot be.",
                 path.display()
-            )),
+            ));
         }
         Ok(Some(etcd_file))
     }
@@ -215,7 +219,8 @@ impl EtcdFile {
         observer: Observer<'_>,
     ) -> Result<Founding<K>, RestoreError> {
         let reader = self.reader()?;
-        let (damaged, refused) = (|error| self.damaged(error), |error| self.refused(error));
+        let damaged = |error| self.damaged(error);
+        let refused = |error| self.refused(error);
         let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
         let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
         let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
@@ -224,7 +229,10 @@ impl EtcdFile {
             importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
         let done = done.map_or_else(Vec::new, RevisionKey::encode);
         let meta = self.read_meta()?;
-        let (mut revision, mut bytes, mut report_at) = (meta.compacted, 0, REPORT_BYTES);
+
+        let mut revision = meta.compacted;
+        let mut bytes = 0;
+        let mut report_at = REPORT_BYTES;
         for entry in reader.bucket_near(b"key", &done).map_err(damaged)? {
             let (key, value) = entry.map_err(damaged)?;
             if key[..] <= done[..] {
@@ -232,7 +240,7 @@ impl EtcdFile {
             }
             bytes += (key.len() + value.len()) as u64;
             let change = self.change_of(&key, value)?;
-            if change.kv.key == if change.deleted { super::REVISION_MARK } else { b"" } {
+            if only_raises_revision(&change) {
                 revision = revision.max(change.kv.mod_revision);
                 self.marks.borrow_mut().push(change);
                 continue;
@@ -246,6 +254,7 @@ impl EtcdFile {
                 }
             }
         }
+
         let last = (raft::Index(meta.index.max(index_min)), raft::Term(meta.term));
         importing.into_founding(revision, last).map_err(refused)
     }
@@ -269,7 +278,9 @@ impl EtcdFile {
 
     /// Whether it may have versions that a compaction is about to remove.
     pub(super) fn is_compacting(&self) -> Result<bool, RestoreError> {
-        Ok(self.value("meta", FINISHED_COMPACTION)? < self.value("meta", SCHEDULED_COMPACTION)?)
+        let finished = self.value("meta", FINISHED_COMPACTION)?;
+        let scheduled = self.value("meta", SCHEDULED_COMPACTION)?;
+        Ok(finished < scheduled)
     }
 
     pub(super) fn compacted(&self) -> Result<i64, RestoreError> {
@@ -278,15 +289,18 @@ impl EtcdFile {
 
     /// Names all changes that are too large, so that one round of cures is enough.
     fn check_limits(&self) -> Result<(), RestoreError> {
-        let (reader, mut oversized) = (self.reader()?, Oversized::default());
+        let reader = self.reader()?;
+        let mut oversized = Oversized::default();
         for entry in reader.bucket(b"key").map_err(|error| self.damaged(error))? {
             let (key, value) = entry.map_err(|error| self.damaged(error))?;
             if let Ok(KeyChange { kv, .. }) = decode_change(&key, value.clone()) {
                 oversized.check(&kv.key, value.len(), kv.mod_revision);
             }
         }
-        let refused = |text| file_error(&self.path)(io::Error::new(io::ErrorKind::Unsupported, text));
-        oversized.refusal().map(refused).map_or(Ok(()), Err)
+        match oversized.refusal() {
+            Some(text) => Err(file_error(&self.path)(io::Error::new(io::ErrorKind::Unsupported, text))),
+            None => Ok(()),
+        }
     }
 
     /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
@@ -323,7 +337,8 @@ impl EtcdFile {
     pub(super) fn is_blank(&self) -> Result<bool, RestoreError> {
         let reader = self.reader()?;
         for bucket in ["key", "lease", "members", "authUsers", "authRoles"] {
-            if reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))?.next().is_some() {
+            let mut entries = reader.bucket(bucket.as_bytes()).map_err(|error| self.damaged(error))?;
+            if entries.next().is_some() {
                 return Ok(false);
             }
         }
@@ -346,8 +361,9 @@ impl EtcdFile {
         ];
         for (bucket, decode) in decoders {
             for (_, value) in self.entries(bucket)? {
-                changes
-                    .extend(decode(value).map_err(|error| self.broken(&format!("its {bucket}: {error}")))?);
+                let decoded =
+                    decode(value).map_err(|error| self.broken(&format!("its {bucket}: {error}")))?;
+                changes.extend(decoded);
             }
         }
         let is_enabled = self.value("auth", users::ENABLED)?.is_some_and(|value| value[..] == [1]);
@@ -357,7 +373,9 @@ impl EtcdFile {
             }
             return Ok(Vec::new());
         }
-        changes.extend(is_enabled.then_some(UserChange::Enable));
+        if is_enabled {
+            changes.push(UserChange::Enable);
+        }
         Ok(changes)
     }
 
@@ -380,17 +398,17 @@ impl EtcdFile {
     }
 
     fn read_meta(&self) -> Result<Meta, RestoreError> {
+        let damaged = |name: &str| self.broken(&format!("its {name} is damaged"));
         let number = |name: &str| {
             let Some(value) = self.value("meta", name)? else { return Ok(1) };
-            let number = value[..].try_into().map(u64::from_be_bytes).ok();
-            let number = number.filter(|number| *number < INDEX_MAX);
-            number.map(|number| number.max(1)).ok_or_else(|| self.broken(&format!("its {name} is damaged")))
+            match value[..].try_into().map(u64::from_be_bytes) {
+                Ok(number) if number < INDEX_MAX => Ok(number.max(1)),
+                _ => Err(damaged(name)),
+            }
         };
         let revision = |name: &str| {
             let Some(value) = self.value("meta", name)? else { return Ok(0) };
-            let revision =
-                RevisionKey::decode(&value).ok_or_else(|| self.broken(&format!("its {name} is damaged")));
-            revision.map(|revision| revision.main)
+            RevisionKey::decode(&value).map(|revision| revision.main).ok_or_else(|| damaged(name))
         };
         Ok(Meta {
             index: number(INDEX)?,
@@ -402,7 +420,8 @@ impl EtcdFile {
 
     /// A value in a small bucket.
     fn value(&self, bucket: &str, key: &str) -> Result<Option<Bytes>, RestoreError> {
-        Ok(self.entries(bucket)?.into_iter().find(|(found, _)| found == key).map(|(_, value)| value))
+        let entries = self.entries(bucket)?;
+        Ok(entries.into_iter().find(|(found, _)| found == key).map(|(_, value)| value))
     }
 
     pub(super) fn reader(&self) -> Result<Reader<'_, File>, RestoreError> {
@@ -443,6 +462,11 @@ struct Meta {
 /// writes one.
 fn raised_revision(key: &[u8], value: &[u8]) -> Option<i64> {
     RevisionKey::decode(key).filter(|at| value.is_empty() && !at.deleted).map(|at| at.main)
+}
+
+/// Whether a change is Synod's [`REVISION_MARK`], or the entry that `--bump-revision` writes.
+fn only_raises_revision(change: &KeyChange) -> bool {
+    if change.deleted { change.kv.key == REVISION_MARK } else { change.kv.key.is_empty() }
 }
 
 fn decode_change(key: &[u8], value: Bytes) -> Result<KeyChange, String> {

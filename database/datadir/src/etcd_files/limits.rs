@@ -30,14 +30,14 @@ impl Oversized {
         }
         let shown = String::from_utf8_lossy(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)]);
         let cut = if key.len() > SHOWN_KEY_BYTES_MAX { "..." } else { "" };
-        let (part, bytes, limit) = match key.len() > KEY_BYTES_MAX {
-            true => ("the key has", key.len(), KEY_BYTES_MAX),
-            false => ("the key and its value have", entry_bytes, ENTRY_BYTES_MAX),
+        let size = if key.len() > KEY_BYTES_MAX {
+            format!("the key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len())
+        } else {
+            format!("the key and its value have {entry_bytes} bytes, and the limit is {ENTRY_BYTES_MAX}")
         };
         let hash = crc32c::crc32c(key);
         self.listed.retain(|(other, _)| *other != hash);
         if self.listed.len() < LISTED_MAX {
-            let size = format!("{part} {bytes} bytes, and the limit is {limit}");
             self.listed.push((hash, format!("{shown:?}{cut} at revision {revision}: {size}")));
         } else {
             self.unlisted += 1;
@@ -46,9 +46,13 @@ impl Oversized {
 
     /// Why the file cannot be imported, and the cure; `None` if all is within the limits.
     pub fn refusal(self) -> Option<String> {
-        self.listed.first()?;
+        if self.listed.is_empty() {
+            return None;
+        }
         let mut text = "these keys, or old versions of them, are too large for Synod:".to_owned();
-        self.listed.iter().for_each(|(_, line)| _ = write!(text, "\n  {line}"));
+        for (_, line) in &self.listed {
+            let _ = write!(text, "\n  {line}");
+        }
         if self.unlisted > 0 {
             let _ = write!(text, "\n  and {} more changes", self.unlisted);
         }

@@ -9,7 +9,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use prost::Message;
 
 use super::import::{ImportProgress, Observer, interrupted};
@@ -27,8 +27,13 @@ pub(super) const SNAPSHOT: i64 = 5;
 const FIRST_TERM: u64 = 1;
 /// A disk writes so many bytes atomically.
 const SECTOR_BYTES: usize = 512;
-/// The upper byte of a length has the number of zeros behind the record.
+/// The size of the number before each record.
+const PREFIX_BYTES: usize = 8;
+/// The lower bits of that number are the length of the record.
 const LENGTH_BITS: u32 = 56;
+/// If this bit is set, the three bits above the length count the zeros behind the record.
+const IS_PADDED: u64 = 1 << 63;
+const PADDING_MASK: u64 = 0b111;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Record {
@@ -117,15 +122,17 @@ impl EtcdLog {
             }
             log.read_file(path, applied, Some(path) == files.last())?;
         }
-        match log.member_id {
-            0 => Err(damaged(directory, "it does not name its member")),
-            _ => Ok(log),
+        if log.member_id == 0 {
+            return Err(damaged(directory, "it does not name its member"));
         }
+        Ok(log)
     }
 
     /// Whether the log has every entry after `index` that it knows of.
     pub fn continues(&self, index: u64) -> bool {
-        self.committed <= self.last.max(index) && (self.last <= index || self.complete_after <= index)
+        let reaches_commit = self.committed <= self.last.max(index);
+        let has_no_gap = self.last <= index || self.complete_after <= index;
+        reaches_commit && has_no_gap
     }
 
     /// The requests of the entries after `index`.
@@ -137,31 +144,34 @@ impl EtcdLog {
         let file = Bytes::from(fs::read(path).map_err(file_error(path))?);
         let mut checksum = 0;
         let mut rest = file.clone();
-        while let Some(length) = rest.first_chunk().map(|length| u64::from_le_bytes(*length)) {
-            let padding = if length >> 63 == 1 { length >> LENGTH_BITS & 7 } else { 0 };
-            let length = length & ((1 << LENGTH_BITS) - 1);
-            if length == 0 || length + padding > rest.len() as u64 - 8 {
+        while let Some(prefix) = rest.first_chunk::<PREFIX_BYTES>() {
+            let prefix = u64::from_le_bytes(*prefix);
+            let padding = if prefix & IS_PADDED != 0 { (prefix >> LENGTH_BITS) & PADDING_MASK } else { 0 };
+            let length = prefix & ((1 << LENGTH_BITS) - 1);
+            if length == 0 || length + padding > (rest.len() - PREFIX_BYTES) as u64 {
                 // The end, or a record that was being written when the machine failed.
                 break;
             }
+
             let at = file.len() - rest.len();
+            let start = at + PREFIX_BYTES;
             let broken = |found: &str| damaged(path, &format!("the record at byte {at} {found}"));
-            let _ = rest.split_to(8);
+            rest.advance(PREFIX_BYTES);
             let record = Record::decode(rest.split_to(length as usize)).ok().filter(|record| {
                 record.kind == CHECKSUM || record.checksum == crc32c::crc32c_append(checksum, &record.data)
             });
-            let _ = rest.split_to(padding as usize);
+            rest.advance(padding as usize);
             let Some(record) = record else {
                 // A write that was cut off leaves the zeros of the file from some sector on.
-                let last_sector = (at + 7 + length as usize) / SECTOR_BYTES * SECTOR_BYTES;
-                if file[last_sector.max(at + 8)..].iter().all(|byte| *byte == 0) {
+                let last_sector = (start + length as usize - 1) / SECTOR_BYTES * SECTOR_BYTES;
+                if file[last_sector.max(start)..].iter().all(|byte| *byte == 0) {
                     break;
                 }
                 // A disk may also lose any sector of a write, and keep later ones. That cannot be
                 // the cause if etcd has applied a later entry, which it syncs first.
                 let reaches_applied =
                     self.snapshots.iter().map(|mark| mark.index).fold(self.last, u64::max) >= applied;
-                if is_last && reaches_applied && has_blank_sector(&file, at + 8..file.len() - rest.len()) {
+                if is_last && reaches_applied && has_blank_sector(&file, start..file.len() - rest.len()) {
                     tracing::warn!(path = %path.display(), at, "ignored a torn write at the end of etcd's log");
                     break;
                 }
@@ -177,11 +187,13 @@ impl EtcdLog {
         match record.kind {
             METADATA => {
                 let Metadata { member, cluster } = Metadata::decode(record.data)?;
-                (self.member_id, self.cluster_id) = (member, cluster);
+                self.member_id = member;
+                self.cluster_id = cluster;
             }
             STATE => {
                 let HardState { term, commit } = HardState::decode(record.data)?;
-                (self.term, self.committed) = (self.term.max(term), commit);
+                self.term = self.term.max(term);
+                self.committed = commit;
             }
             SNAPSHOT => {
                 let mark = SnapshotMark::decode(record.data)?;
@@ -199,9 +211,11 @@ impl EtcdLog {
                 self.last = entry.index;
                 self.last_term = entry.term;
                 // An entry replaces all from its index on.
-                self.requests.truncate(self.requests.partition_point(|(index, _)| *index < entry.index));
-                let request = Request::decode(&entry, entry.index <= applied)?;
-                self.requests.extend(request.map(|request| (entry.index, request)));
+                let kept = self.requests.partition_point(|(index, _)| *index < entry.index);
+                self.requests.truncate(kept);
+                if let Some(request) = Request::decode(&entry, entry.index <= applied)? {
+                    self.requests.push((entry.index, request));
+                }
             }
             _ => {}
         }
@@ -211,9 +225,10 @@ impl EtcdLog {
 
 /// Whether a part of a file has only zeros in one of the sectors that it touches.
 fn has_blank_sector(file: &[u8], part: Range<usize>) -> bool {
-    let (first, others) =
-        file[part.clone()].split_at(part.len().min(SECTOR_BYTES - part.start % SECTOR_BYTES));
-    [first].into_iter().chain(others.chunks(SECTOR_BYTES)).any(|sector| sector.iter().all(|byte| *byte == 0))
+    let first_bytes = part.len().min(SECTOR_BYTES - part.start % SECTOR_BYTES);
+    let (first, others) = file[part].split_at(first_bytes);
+    let is_blank = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
+    is_blank(first) || others.chunks(SECTOR_BYTES).any(is_blank)
 }
 
 fn damaged(path: &Path, found: &str) -> RestoreError {

@@ -66,17 +66,20 @@ impl EtcdCluster {
         let stored_ids = stored.members.keys().chain(&stored.removed).copied().collect();
         let marks = log.snapshots.iter().rev();
         let mut marks = marks.filter(|mark| mark.index <= log.committed && log.continues(mark.index));
-        let (after, mut cluster) =
-            match marks.find_map(|mark| Some((mark.index, Self::of_snap(snap, *mark)?))) {
-                Some(found) => found,
-                None if log.continues(0) => (0, Self::default()),
-                None => (file.applied()?, stored),
-            };
+        let newest_snapshot =
+            marks.find_map(|mark| Self::of_snap(snap, *mark).map(|cluster| (mark.index, cluster)));
+        let (after, mut cluster) = match newest_snapshot {
+            Some(found) => found,
+            None if log.continues(0) => (0, Self::default()),
+            None => (file.applied()?, stored),
+        };
         for request in log.requests_after(after) {
             match request {
                 Request::Members(change) => cluster.change(change, &stored_ids),
                 Request::Name(id, name) => {
-                    cluster.members.entry(*id).and_modify(|member| member.name.clone_from(name));
+                    if let Some(member) = cluster.members.get_mut(id) {
+                        member.name.clone_from(name);
+                    }
                 }
                 Request::V2Write => cluster.has_v2_keys = true,
                 _ => {}
@@ -88,20 +91,26 @@ impl EtcdCluster {
     fn of_database(file: &EtcdFile) -> Result<Self, RestoreError> {
         let mut cluster = Self::default();
         for (id, json) in file.entries("members")? {
-            let member = parse_id(&id).zip(EtcdMember::parse(&json));
-            cluster.members.extend([member.ok_or_else(|| file.broken("one of its members is damaged"))?]);
+            let parsed = parse_id(&id).zip(EtcdMember::parse(&json));
+            let (id, member) = parsed.ok_or_else(|| file.broken("one of its members is damaged"))?;
+            cluster.members.insert(id, member);
         }
-        cluster.removed =
-            file.entries("members_removed")?.iter().filter_map(|(id, _)| parse_id(id)).collect();
+        let removed = file.entries("members_removed")?;
+        cluster.removed = removed.iter().filter_map(|(id, _)| parse_id(id)).collect();
         Ok(cluster)
     }
 
     /// `None` if the file is missing or damaged, or has no members. etcd skips it too.
     fn of_snap(directory: &Path, mark: SnapshotMark) -> Option<Self> {
         let bytes = fs::read(directory.join(format!("{:016x}-{:016x}.snap", mark.term, mark.index))).ok()?;
-        let file = SnapFile::decode(Bytes::from(bytes)).ok();
-        let file = file.filter(|file| crc32c::crc32c(&file.content) == file.checksum)?;
-        let store: Value = serde_json::from_slice(&SnapContent::decode(file.content).ok()?.json).ok()?;
+        let file = SnapFile::decode(Bytes::from(bytes)).ok()?;
+        if crc32c::crc32c(&file.content) != file.checksum {
+            return None;
+        }
+        let content = SnapContent::decode(file.content).ok()?;
+        let store: Value = serde_json::from_slice(&content.json).ok()?;
+
+        // The store of etcd 2 has the cluster below `/0`, and the keys of clients below `/1`.
         let root = &store["Root"]["Children"];
         let children = |name: &str| root["0"]["Children"][name]["Children"].as_object().into_iter().flatten();
         let mut members = BTreeMap::new();
@@ -121,7 +130,9 @@ impl EtcdCluster {
     fn change(&mut self, change: &MemberChange, stored_ids: &BTreeSet<u64>) {
         let id = change.id;
         if change.kind == REMOVE {
-            self.removed.extend(self.members.remove(&id).map(|_| id));
+            if self.members.remove(&id).is_some() {
+                self.removed.insert(id);
+            }
             return;
         }
         let Ok(json) = serde_json::from_slice::<Value>(&change.member) else { return };
@@ -132,9 +143,11 @@ impl EtcdCluster {
         let is_one_too_many = wanted.is_learner
             && self.members.values().any(|member| member.is_learner)
             && !stored_ids.contains(&id);
+        let is_promotion = json["isPromote"] == true;
+
         match (change.kind, self.members.get_mut(&id)) {
-            (ADD | ADD_LEARNER, Some(member)) if json["isPromote"] == true => member.is_learner = false,
-            _ if is_url_taken || json["isPromote"] == true => {}
+            (ADD | ADD_LEARNER, Some(member)) if is_promotion => member.is_learner = false,
+            _ if is_url_taken || is_promotion => {}
             // etcd forgets here that a member is a learner, but Raft gives it no vote.
             (UPDATE, Some(member)) => member.peer_urls = wanted.peer_urls,
             (ADD | ADD_LEARNER, None) if !self.removed.contains(&id) && !is_one_too_many => {

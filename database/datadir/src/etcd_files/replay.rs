@@ -39,7 +39,11 @@ pub fn changes_users<K: Kv>(
 
 /// A warning for a restore of a member's database file at `path`, which leaves the log out.
 pub fn warn_of_log(file: &EtcdFile, path: &Path) -> Option<String> {
-    let directory = path.ends_with("snap/db").then_some(path)?.parent()?.parent()?.join("wal");
+    if !path.ends_with("snap/db") {
+        return None;
+    }
+    let member = path.parent()?.parent()?;
+    let directory = member.join("wal");
     let applied = file.applied().ok()?;
     // A damaged log is a common reason for such a restore.
     let log = EtcdLog::read(&directory, applied, &mut |_| ControlFlow::Continue(())).ok()?;
@@ -61,7 +65,8 @@ pub fn apply<K: Kv>(
     log: &EtcdLog,
     founding: &mut Founding<K>,
 ) -> Result<bool, RestoreError> {
-    let (mut alarms, users_revision) = (file.alarms()?, file.users_revision()?);
+    let mut alarms = file.alarms()?;
+    let users_revision = file.users_revision()?;
     for request in log.requests_after(file.applied()?) {
         match request {
             Request::Alarm(request) => {
@@ -79,7 +84,9 @@ pub fn apply<K: Kv>(
                 let lenient = as_checked_by_early_versions(operation);
                 if permits(&**operation)? {
                     founding.apply(operation).map_err(|error| file.refused(error))?;
-                } else if lenient.as_ref().map_or(Ok(false), permits)? {
+                } else if let Some(lenient) = &lenient
+                    && permits(lenient)?
+                {
                     return Ok(false);
                 }
             }
@@ -98,7 +105,8 @@ fn as_checked_by_early_versions(operation: &Operation) -> Option<Operation> {
         branch.retain(|op| !matches!(op, RequestOp::Txn(_)));
         for op in branch {
             if let RequestOp::Put(put) = op {
-                (put.lease, put.prev_kv) = (0, false);
+                put.lease = 0;
+                put.prev_kv = false;
             }
         }
     }
@@ -114,7 +122,7 @@ fn forbids(alarm: &AlarmMember, operation: &Operation) -> bool {
         }
         _ => false,
     };
-    alarm.alarm() == AlarmType::Corrupt || alarm.alarm() == AlarmType::Nospace && grows
+    alarm.alarm() == AlarmType::Corrupt || (alarm.alarm() == AlarmType::Nospace && grows)
 }
 
 /// The caller whose permissions etcd checks when it applies an operation.

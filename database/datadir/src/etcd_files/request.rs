@@ -157,7 +157,9 @@ impl Request {
             return Ok(Some(Request::Members(MemberChange::decode(data())?)));
         }
         // A request of etcd 2 may be the whole entry, or a field of the newer form.
-        if let Some(request) = V2Request::decode(data()).ok().filter(|v2| V2_METHODS.contains(&&*v2.method)) {
+        if let Ok(request) = V2Request::decode(data())
+            && V2_METHODS.contains(&request.method.as_str())
+        {
             return Ok(request.into_request());
         }
         match ClusterRequest::decode(data())? {
@@ -183,9 +185,12 @@ impl V2Request {
         if self.path.starts_with(b"/1/") {
             return Some(Request::V2Write);
         }
-        let id = str::from_utf8(&self.path).ok()?.strip_prefix("/0/members/")?.strip_suffix("/attributes")?;
+        let path = str::from_utf8(&self.path).ok()?;
+        let id = path.strip_prefix("/0/members/")?.strip_suffix("/attributes")?;
+        let id = u64::from_str_radix(id, 16).ok()?;
         let attributes: serde_json::Value = serde_json::from_slice(&self.value).ok()?;
-        Some(Request::Name(u64::from_str_radix(id, 16).ok()?, attributes["name"].as_str()?.to_owned()))
+        let name = attributes["name"].as_str()?;
+        Some(Request::Name(id, name.to_owned()))
     }
 }
 

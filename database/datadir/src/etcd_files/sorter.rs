@@ -19,6 +19,8 @@ type Entry = (Bytes, Bytes);
 
 /// The memory that an entry takes besides its bytes.
 const ENTRY_BYTES: usize = 160;
+/// In a run, each entry begins with the lengths of its key and its value.
+const LENGTHS_BYTES: usize = 2 * size_of::<u32>();
 /// How much of each run is read at once.
 const READ_BYTES: usize = 128 << 10;
 /// This much of the disk stays free. A member whose log finds no room would stop.
@@ -74,7 +76,7 @@ impl Sorter {
             out.write_all(&(value.len() as u32).to_le_bytes())?;
             out.write_all(&key)?;
             out.write_all(&value)?;
-            end += 8 + (key.len() + value.len()) as u64;
+            end += (LENGTHS_BYTES + key.len() + value.len()) as u64;
         }
         out.flush()?;
         self.ends.push(end);
@@ -99,22 +101,30 @@ impl Sorted {
     ) -> Result<(), E> {
         let mut in_memory = self.entries.iter();
         let mut runs: Vec<Run<'_>> = Vec::new();
-        let starts = [0].iter().chain(&self.ends);
-        for (file, (start, end)) in self.file.iter().cycle().zip(starts.zip(&self.ends)) {
-            let section = Section { file, at: *start, end: *end };
-            runs.push(Run(BufReader::with_capacity(READ_BYTES, section)));
+        if let Some(file) = &self.file {
+            let mut start = 0;
+            for &end in &self.ends {
+                runs.push(Run(BufReader::with_capacity(READ_BYTES, Section { file, at: start, end })));
+                start = end;
+            }
         }
         // The run in memory has the last number.
         let mut next_of = |number: usize| match runs.get_mut(number) {
             Some(run) => run.next(),
             None => Ok(in_memory.next().cloned()),
         };
+
+        // The heap has the next entry of each run, the lowest on top.
         let mut next = BinaryHeap::new();
         for number in 0..=self.ends.len() {
-            next.extend(next_of(number)?.map(|entry| Reverse((entry, number))));
+            if let Some(entry) = next_of(number)? {
+                next.push(Reverse((entry, number)));
+            }
         }
         while let Some(Reverse(((key, value), number))) = next.pop() {
-            next.extend(next_of(number)?.map(|entry| Reverse((entry, number))));
+            if let Some(entry) = next_of(number)? {
+                next.push(Reverse((entry, number)));
+            }
             visit(key, value)?;
         }
         Ok(())
@@ -125,18 +135,22 @@ struct Run<'f>(BufReader<Section<'f>>);
 
 impl Run<'_> {
     fn next(&mut self) -> io::Result<Option<Entry>> {
-        let mut lengths = [0; 8];
         if self.0.get_ref().is_read() && self.0.buffer().is_empty() {
             return Ok(None);
         }
-        self.0.read_exact(&mut lengths)?;
-        let [k0, k1, k2, k3, v0, v1, v2, v3] = lengths;
-        let key_bytes = u32::from_le_bytes([k0, k1, k2, k3]) as usize;
-        let mut entry = vec![0; key_bytes + u32::from_le_bytes([v0, v1, v2, v3]) as usize];
+        let key_bytes = self.read_length()?;
+        let value_bytes = self.read_length()?;
+        let mut entry = vec![0; key_bytes + value_bytes];
         self.0.read_exact(&mut entry)?;
         let mut key = Bytes::from(entry);
         let value = key.split_off(key_bytes);
         Ok(Some((key, value)))
+    }
+
+    fn read_length(&mut self) -> io::Result<usize> {
+        let mut length = [0; size_of::<u32>()];
+        self.0.read_exact(&mut length)?;
+        Ok(u32::from_le_bytes(length) as usize)
     }
 }
 

@@ -41,7 +41,8 @@ pub fn snapshot_summary(path: &Path) -> Result<SnapshotSummary, RestoreError> {
     match EtcdFile::open(path, RestoreOptions::default(), &mut Vec::new())? {
         Some(file) => file.summary(),
         None => {
-            Ok(SnapshotSummary { status: SnapshotFile::open(path, true)?.status()?, ..Default::default() })
+            let status = SnapshotFile::open(path, true)?.status()?;
+            Ok(SnapshotSummary { status, ..Default::default() })
         }
     }
 }
@@ -51,7 +52,9 @@ impl EtcdFile {
         let reader = self.reader()?;
         let damaged = |error| self.damaged(error);
         let mut status = SnapshotStatus { bytes: reader.pages_bytes(), ..SnapshotStatus::default() };
-        let (mut keys, mut version, mut oversized) = (HashSet::new(), String::new(), Oversized::default());
+        let mut keys = HashSet::new();
+        let mut version = String::new();
+        let mut oversized = Oversized::default();
         for bucket in reader.names().map_err(damaged)? {
             status.hash = crc32c::crc32c_append(status.hash, &bucket);
             for entry in reader.bucket(&bucket).map_err(damaged)? {

@@ -155,7 +155,8 @@ impl From<RestoreError> for TakeOverError {
 /// log, does not count.
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
-    let (has_file, has_log) = (placeholder::path(&member).exists(), EtcdLog::exists(&member.join("wal")));
+    let has_file = placeholder::path(&member).exists();
+    let has_log = EtcdLog::exists(&member.join("wal"));
     if identity::has_existed(&member) { has_file && has_log } else { has_file || has_log }
 }
 
@@ -235,6 +236,20 @@ pub(super) fn check_movable(
     }
 }
 
+/// What the operator has to do about another member of a cluster that has served.
+fn note_about(id: u64, member: &EtcdMember) -> String {
+    if member.is_learner {
+        format!(
+            "The learner {id:x} stays a member: start it with Synod and an empty directory, or remove it."
+        )
+    } else {
+        format!(
+            "The member {id:x} has never started, and there is no majority without it: start it with Synod \
+             and an empty directory, or start this member again with --force-new-cluster."
+        )
+    }
+}
+
 /// The directories of a take-over.
 struct TakeOver<'a> {
     data_dir: &'a Path,
@@ -248,10 +263,15 @@ struct TakeOver<'a> {
 
 impl<'a> TakeOver<'a> {
     fn new(data_dir: &'a Path, options: &TakeOverOptions) -> Result<Self, RestoreError> {
-        let [member, fresh, kept] = ["member", FRESH, KEPT].map(|name| data_dir.join(name));
-        let wal_dir = LogDirectory::of(data_dir, options.wal_dir.as_deref())?;
-        let (is_forced, quota_bytes) = (options.force_new_cluster, options.quota_bytes);
-        Ok(TakeOver { data_dir, member, fresh, kept, wal_dir, is_forced, quota_bytes })
+        Ok(TakeOver {
+            data_dir,
+            member: data_dir.join("member"),
+            fresh: data_dir.join(FRESH),
+            kept: data_dir.join(KEPT),
+            wal_dir: LogDirectory::of(data_dir, options.wal_dir.as_deref())?,
+            is_forced: options.force_new_cluster,
+            quota_bytes: options.quota_bytes,
+        })
     }
 
     fn run(&self, observer: Observer<'_>) -> Result<Option<TakenOver>, TakeOverError> {
@@ -266,13 +286,18 @@ impl<'a> TakeOver<'a> {
         if identity::exists(&self.fresh) && self.kept.exists() {
             return Err(TakeOverError::Kept(self.kept.clone()));
         }
-        self.wal_dir.as_ref().map_or(Ok(()), LogDirectory::check_unused)?;
+        if let Some(wal_dir) = &self.wal_dir {
+            wal_dir.check_unused()?;
+        }
         check_movable(&self.member, |from, to| fs::rename(from, to))?;
+
         let Some((file, log)) = self.open(observer)? else {
             tracing::warn!(kept = %self.kept.display(), "etcd was stopped before it stored anything: beginning without data");
             self.rename_earlier_files()?;
             fs::rename(&self.member, &self.kept).map_err(file_error(&self.kept))?;
-            self.wal_dir.as_ref().map_or(Ok(()), |wal_dir| wal_dir.set_aside(KEPT))?;
+            if let Some(wal_dir) = &self.wal_dir {
+                wal_dir.set_aside(KEPT)?;
+            }
             return Ok(None);
         };
         let mut notes = Vec::new();
@@ -313,13 +338,15 @@ impl<'a> TakeOver<'a> {
 
     /// Opens the database file and reads the log. `None` if etcd has written nothing into them.
     fn open(&self, observer: Observer<'_>) -> Result<Option<(EtcdFile, EtcdLog)>, TakeOverError> {
-        let (path, usual) = (placeholder::path(&self.member), self.member.join("wal"));
+        let path = placeholder::path(&self.member);
+        let usual = self.member.join("wal");
         let given = self.wal_dir.as_ref().map_or(&usual, |wal_dir| &wal_dir.path);
         // The flag may be new, to give Synod's log a disk of its own.
         let log_path = [given, &usual].into_iter().find(|path| EtcdLog::exists(path));
         if log_path.is_none() && fs::metadata(&path).is_ok_and(|file| file.len() == 0) {
             return Ok(None);
         }
+
         // Its hash is behind snapshots only.
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
         let Some(file) = EtcdFile::open(&path, options, &mut Vec::new())? else {
@@ -327,6 +354,7 @@ impl<'a> TakeOver<'a> {
         };
         file.lock()?;
         file.check_storage_version()?;
+
         let applied = file.applied()?;
         let log = log_path.map(|path| EtcdLog::read(path, applied, observer)).transpose()?;
         if log.as_ref().is_none_or(|log| log.last.max(log.committed) == 0) && file.is_blank()? {
@@ -364,20 +392,15 @@ impl<'a> TakeOver<'a> {
         // With two voters, each has every committed entry. The one that served first continues.
         let has_all = voters.is_empty() || matches!(voters[..], [other] if other.name.is_empty());
         if log.has_served && !has_all {
-            let (data_dir, file) = (self.data_dir.to_owned(), placeholder::path(&self.member));
-            return Err(TakeOverError::Several { data_dir, file, members: cluster.members.len() });
-        }
-        for (id, member) in others().filter(|_| log.has_served) {
-            notes.push(if member.is_learner {
-                format!(
-                    "The learner {id:x} stays a member: start it with Synod and an empty directory, or remove it."
-                )
-            } else {
-                format!(
-                    "The member {id:x} has never started, and there is no majority without it: start it with Synod \
-                     and an empty directory, or start this member again with --force-new-cluster."
-                )
+            return Err(TakeOverError::Several {
+                data_dir: self.data_dir.to_owned(),
+                file: placeholder::path(&self.member),
+                members: cluster.members.len(),
             });
+        }
+
+        if log.has_served {
+            notes.extend(others().map(|(id, member)| note_about(*id, member)));
         }
         if cluster.has_v2_keys {
             notes.push(
@@ -407,6 +430,7 @@ impl<'a> TakeOver<'a> {
         if !replay::apply(file, log, &mut founding)? {
             return Err(TakeOverError::Behind(self.data_dir.to_owned()));
         }
+
         let mut list = MemberList::default();
         list.members.extend(cluster.members.iter().map(|(id, member)| {
             (NodeId(*id), ListedMember { peer_urls: member.peer_urls.clone(), is_learner: member.is_learner })
@@ -418,9 +442,9 @@ impl<'a> TakeOver<'a> {
         }
         let (restored, engine) =
             founding.finish_with_engine(configuration).map_err(|error| file.refused(error))?;
-        notes.extend(
-            new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?,
-        );
+        let quota_note =
+            new_member::check_new_store(engine, self.quota_bytes).map_err(|error| file.refused(error))?;
+        notes.extend(quota_note);
         let source = self.fresh.join(SOURCE);
         removal::remove(&source, Proof::Unfinished).map_err(file_error(&source))?;
         let config = self.config(log, cluster);
@@ -429,7 +453,8 @@ impl<'a> TakeOver<'a> {
             let known = Membership { index: restored.point.index.0, founders, ..Membership::of(&config) };
             membership::replace(&self.fresh, &known).map_err(RestoreError::from)?;
         }
-        new_member::complete(&config, &self.fresh, &restored, restored.point.term.max(raft::Term(log.term)))?;
+        let term = restored.point.term.max(raft::Term(log.term));
+        new_member::complete(&config, &self.fresh, &restored, term)?;
         Ok(restored)
     }
 
@@ -448,15 +473,19 @@ impl<'a> TakeOver<'a> {
         file: &EtcdFile,
         notes: &mut Vec<String>,
     ) -> Result<Importing<FjallKv>, RestoreError> {
-        let (path, fingerprint) = (placeholder::path(&self.member), file.fingerprint()?);
+        let path = placeholder::path(&self.member);
+        let fingerprint = file.fingerprint()?;
         let begin = || -> Result<_, RestoreError> {
             let mut notes = Vec::new();
-            Ok((file.begin_import(new_member::open_engine(&self.fresh)?, &mut notes)?, notes))
+            let engine = new_member::open_engine(&self.fresh)?;
+            let importing = file.begin_import(engine, &mut notes)?;
+            Ok((importing, notes))
         };
         let source = fs::read_to_string(self.fresh.join(SOURCE)).unwrap_or_default();
         let is_same = checked_file::verify(&source) == Some(&*fingerprint);
         // If the former attempt left something unusable, a new one takes its place.
-        let (importing, found) = match is_same.then(begin).and_then(Result::ok) {
+        let continued = if is_same { begin().ok() } else { None };
+        let (importing, found) = match continued {
             Some(begun) => begun,
             None => {
                 new_member::clear(&self.fresh)?;

@@ -85,30 +85,45 @@ pub fn write<E>(bucket: &str, buckets: &mut Buckets<'_, E>, auth: &AuthState) ->
             buckets.put(ENABLED.into(), vec![u8::from(version.enabled)].into())?;
             buckets.put(REVISION.into(), version.revision.to_be_bytes().to_vec().into())
         }
-        "authRoles" => auth.roles().try_for_each(|name| {
-            let permissions = auth.role(name).into_iter().flat_map(|role| &role.permissions);
-            let permissions = permissions.map(|((key, end), access)| Permission {
-                perm_type: match access {
-                    Access::Read => Type::Read,
-                    Access::Write => Type::Write,
-                    Access::ReadWrite => Type::Readwrite,
-                }
-                .into(),
-                key: key.clone(),
-                range_end: end.clone(),
-            });
-            let role = Role { name: name.to_owned(), permissions: permissions.collect() };
-            buckets.put(name.to_owned().into(), role.encode_to_vec().into())
-        }),
-        "authUsers" => {
-            auth.users().filter_map(|name| Some((name, auth.user(name)?))).try_for_each(|(name, user)| {
-                let options = Some(UserAddOptions { no_password: user.no_password });
-                let (password, roles) = (user.password.clone(), user.roles.iter().cloned().collect());
-                let user = User { name: name.to_owned(), password, roles, options };
-                buckets.put(name.to_owned().into(), user.encode_to_vec().into())
-            })
-        }
+        "authRoles" => write_roles(buckets, auth),
+        "authUsers" => write_users(buckets, auth),
         _ => Ok(()),
+    }
+}
+
+fn write_roles<E>(buckets: &mut Buckets<'_, E>, auth: &AuthState) -> Result<(), E> {
+    for name in auth.roles() {
+        let permissions = auth.role(name).into_iter().flat_map(|role| &role.permissions);
+        let permissions = permissions.map(|((key, end), access)| Permission {
+            perm_type: type_of(*access).into(),
+            key: key.clone(),
+            range_end: end.clone(),
+        });
+        let role = Role { name: name.to_owned(), permissions: permissions.collect() };
+        buckets.put(name.to_owned().into(), role.encode_to_vec().into())?;
+    }
+    Ok(())
+}
+
+fn write_users<E>(buckets: &mut Buckets<'_, E>, auth: &AuthState) -> Result<(), E> {
+    for name in auth.users() {
+        let Some(user) = auth.user(name) else { continue };
+        let user = User {
+            name: name.to_owned(),
+            password: user.password.clone(),
+            roles: user.roles.iter().cloned().collect(),
+            options: Some(UserAddOptions { no_password: user.no_password }),
+        };
+        buckets.put(name.to_owned().into(), user.encode_to_vec().into())?;
+    }
+    Ok(())
+}
+
+fn type_of(access: Access) -> Type {
+    match access {
+        Access::Read => Type::Read,
+        Access::Write => Type::Write,
+        Access::ReadWrite => Type::Readwrite,
     }
 }
 
