@@ -22,31 +22,44 @@ const DEFAULT_BYTES_MAX: u64 = 1 << 30;
 /// The limits for each of the `members` of this process: the bytes of filters and indexes, and
 /// those of the cache of versions.
 pub fn divide(budget: Option<u64>, members: usize) -> (u64, usize) {
-    let share =
-        || Some(limit(|path| fs::read_to_string(path).ok())? / MEMORY_FRACTION / members.max(1) as u64);
-    let budget = budget.unwrap_or_else(|| share().unwrap_or(0).min(DEFAULT_BYTES_MAX)).max(CACHE_BYTES_MIN);
+    let budget = budget.unwrap_or_else(|| default_budget(members)).max(CACHE_BYTES_MIN);
     let pinned = budget / PINNED_FRACTION;
-    (pinned, usize::try_from(budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES - pinned).unwrap_or(usize::MAX))
+    let versions = budget - BLOCK_CACHE_BYTES - SCAN_CACHE_BYTES - pinned;
+    (pinned, usize::try_from(versions).unwrap_or(usize::MAX))
+}
+
+/// The share of each member; 0 if the memory of the process is not known.
+fn default_budget(members: usize) -> u64 {
+    let memory = limit(|path| fs::read_to_string(path).ok()).unwrap_or(0);
+    let share = memory / MEMORY_FRACTION / members.max(1) as u64;
+    share.min(DEFAULT_BYTES_MAX)
 }
 
 /// The bytes that Linux allows this process: the machine's, or fewer if its control group or one
 /// above that has a limit.
 fn limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let number = |text: &str| text.split_whitespace().next()?.parse::<u64>().ok();
-    let mut least = number(read("/proc/meminfo".as_ref())?.split_once("MemTotal:")?.1)?.saturating_mul(1024);
+    let meminfo = read("/proc/meminfo".as_ref())?;
+    let (_, kibibytes) = meminfo.split_once("MemTotal:")?;
+    let mut least = number(kibibytes)?.saturating_mul(1024);
     for line in read("/proc/self/cgroup".as_ref()).unwrap_or_default().lines() {
-        let (root, files, group): (_, &[_], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [_, "", group] => ("/sys/fs/cgroup", &["memory.max", "memory.high"], group),
-            [_, names, group] if names.split(',').any(|name| name == "memory") => {
-                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group)
-            }
-            _ => continue,
+        let [_, controllers, group] = line.splitn(3, ':').collect::<Vec<_>>()[..] else { continue };
+        // Version 2 of control groups names no controllers.
+        let (root, files): (_, &[_]) = if controllers.is_empty() {
+            ("/sys/fs/cgroup", &["memory.max", "memory.high"])
+        } else if controllers.split(',').any(|name| name == "memory") {
+            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
+        } else {
+            continue;
         };
         // A container may have its own group at the root, whatever the path says.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
-            let limits =
-                files.iter().filter_map(|file| number(&read(&Path::new(root).join(group).join(file))?));
-            least = limits.fold(least, u64::min);
+            for file in files {
+                let text = read(&Path::new(root).join(group).join(file));
+                if let Some(limit) = text.as_deref().and_then(number) {
+                    least = least.min(limit);
+                }
+            }
         }
     }
     Some(least)

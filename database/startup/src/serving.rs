@@ -79,17 +79,17 @@ impl Threads {
     /// For `here` members in this process, of a cluster with `members`.
     pub fn new(here: usize, members: usize) -> Threads {
         let cores = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
-        let wanted = std::env::var_os(THREADS_VARIABLE).and_then(|text| {
-            let wanted = text.to_string_lossy().parse().ok();
-            if wanted.is_none() {
-                tracing::warn!(
-                    "{THREADS_VARIABLE}={} is ignored: expected a positive number",
-                    text.display()
-                );
-            }
-            wanted
-        });
-        Threads::of(here, members, cores, wanted)
+        Threads::of(here, members, cores, Threads::wanted())
+    }
+
+    /// The number in [`THREADS_VARIABLE`], if it is set and valid.
+    fn wanted() -> Option<NonZeroUsize> {
+        let text = std::env::var_os(THREADS_VARIABLE)?;
+        let wanted = text.to_string_lossy().parse().ok();
+        if wanted.is_none() {
+            tracing::warn!("{THREADS_VARIABLE}={} is ignored: expected a positive number", text.display());
+        }
+        wanted
     }
 
     fn of(here: usize, members: usize, cores: NonZeroUsize, wanted: Option<NonZeroUsize>) -> Threads {
@@ -137,14 +137,11 @@ pub async fn start_or_replace(
 ) -> Result<Option<Running>, Failure> {
     match try_start(config, threads, listener).await? {
         Err(ServeError::Start(damage)) if damage.is_damage() && config.initial_cluster.len() > 1 => {
-            let replaced = replace_damaged(
-                &member(config)?,
-                &peer_options(config)?,
-                &sockets::for_peers(config),
-                &damage,
-            )
-            .await;
-            replaced.map(|()| None).map_err(|error| refusal(config, &error.into()))
+            let member = member(config)?;
+            let tls = peer_options(config)?;
+            let replaced = replace_damaged(&member, &tls, &sockets::for_peers(config), &damage).await;
+            replaced.map_err(|error| refusal(config, &error.into()))?;
+            Ok(None)
         }
         started => started.map(Some).map_err(|error| refusal(config, &error)),
     }
@@ -170,7 +167,8 @@ async fn try_start(
     let wanted =
         Share { connections: options.edge.limits.connections_max, threads: threads.member, spare_files: 0 };
     let share = wanted.within(file_limit::raise_limit(), threads.here)?;
-    (options.edge.limits.connections_max, options.edge.threads) = (share.connections, share.threads);
+    options.edge.limits.connections_max = share.connections;
+    options.edge.threads = share.threads;
     let metrics = Metrics::new();
     let help = "Lines of the log that were dropped, because an output was blocked or failed";
     metrics.register("synod_log_dropped_lines", help, log::dropped_lines());
@@ -178,6 +176,7 @@ async fn try_start(
     if config.has_extensive_metrics {
         metrics.measure_rpcs();
     }
+
     let mut member = MemberOptions::default();
     member.peer_tls = peer_options(config)?;
     member.zone.clone_from(&config.zone);
@@ -187,19 +186,25 @@ async fn try_start(
     member.store_format = config.store_format;
     member.scrub_bytes_per_second = Some(config.scrub_bytes_per_second);
     let (pinned_bytes, version_bytes) = memory::divide(config.cache_bytes, threads.here);
-    (member.pinned_bytes, member.version_cache_bytes) = (Some(pinned_bytes), Some(version_bytes));
+    member.pinned_bytes = Some(pinned_bytes);
+    member.version_cache_bytes = Some(version_bytes);
     member.spare_files = share.spare_files;
     member.follow = follow::options(config)?;
     member.kerberos = kerberos(config)?;
-    (member.slow_request, member.slow_apply) = (Some(config.slow_request), Some(config.slow_apply));
+    member.slow_request = Some(config.slow_request);
+    member.slow_apply = Some(config.slow_apply);
     member.audit_log = audit::open(config, &metrics)?;
     member.revision_times = config.revision_times;
     member.etcd_version = config.etcd_version;
     member.retained_entries_max = Some(config.retained_entries);
+
     let mut listeners = sockets::for_clients(config)?;
     listeners.extend(listener);
     let running = Running::start_with_options(options, member, listeners, metrics).await;
-    Ok(running.inspect(|_| force::note_start(config)))
+    if running.is_ok() {
+        force::note_start(config);
+    }
+    Ok(running)
 }
 
 /// Starts several members at once. If one fails, the others are stopped.
@@ -208,15 +213,19 @@ pub async fn start_all(configs: &[ServeConfig], threads: Threads) -> Result<Vec<
     for config in configs.iter().cloned() {
         starting.spawn(async move { start(&config, threads).await.map(|running| (config.name, running)) });
     }
-    let (mut members, mut failure) = (Vec::new(), None);
+    let mut members = Vec::new();
+    let mut failure = None;
     for started in starting.join_all().await {
-        members.extend(started.map_err(|error| failure.get_or_insert(error)).ok());
+        match started {
+            Ok(member) => members.push(member),
+            Err(error) => failure = failure.or(Some(error)),
+        }
     }
     if let Some(failure) = failure {
         stop(members).await;
         return Err(failure);
     }
-    members.sort_by(|one, other| one.0.cmp(&other.0));
+    members.sort_by(|(one, _), (other, _)| one.cmp(other));
     Ok(members)
 }
 
@@ -281,8 +290,12 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
     let runtime = runtime_to_ask()?;
     match runtime.block_on(joining) {
         Ok(()) => Ok(()),
-        Err(JoinError::StartedBefore { .. }) if recovery::rejoin(config)? => Ok(()),
-        Err(error) => Err(runtime.block_on(explain_join(config, &others, &error))),
+        Err(error) => {
+            if matches!(error, JoinError::StartedBefore { .. }) && recovery::rejoin(config)? {
+                return Ok(());
+            }
+            Err(runtime.block_on(explain_join(config, &others, &error)))
+        }
     }
 }
 
@@ -319,8 +332,9 @@ fn is_at_own_urls(config: &ServeConfig, known: &KnownMember) -> bool {
 /// How the member identifies its clients.
 pub(crate) fn auth_options(config: &ServeConfig) -> Result<AuthOptions, Failure> {
     let jwt = config.auth.jwt.as_ref().map(Jwt::load).transpose();
+    let jwt = jwt.map_err(|error| Failure::usage(format!("--auth-token: {error}")))?;
     Ok(AuthOptions {
-        jwt: jwt.map_err(|error| Failure::usage(format!("--auth-token: {error}")))?.map(Arc::new),
+        jwt: jwt.map(Arc::new),
         token_ttl: config.auth.token_ttl,
         bcrypt_cost: config.auth.bcrypt_cost,
         certificate_users: config.auth.certificate_users,
@@ -328,12 +342,12 @@ pub(crate) fn auth_options(config: &ServeConfig) -> Result<AuthOptions, Failure>
 }
 
 fn kerberos(config: &ServeConfig) -> Result<Option<Arc<Kerberos>>, Failure> {
-    let loaded = config.auth.keytab.as_ref().map(|keytab| Kerberos::load(keytab, &config.auth.principals));
-    let failed = |error| match error {
-        KerberosError::Rule(_) => Failure::usage(format!("--kerberos-users: {error}")),
-        _ => Failure::usage(format!("--kerberos-keytab {error}")),
-    };
-    Ok(loaded.transpose().map_err(failed)?.map(Arc::new))
+    let Some(keytab) = &config.auth.keytab else { return Ok(None) };
+    match Kerberos::load(keytab, &config.auth.principals) {
+        Ok(kerberos) => Ok(Some(Arc::new(kerberos))),
+        Err(error @ KerberosError::Rule(_)) => Err(Failure::usage(format!("--kerberos-users: {error}"))),
+        Err(error) => Err(Failure::usage(format!("--kerberos-keytab {error}"))),
+    }
 }
 
 fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {
@@ -401,7 +415,10 @@ fn peer_tls(config: &ServeConfig) -> Result<Option<PeerTlsFiles>, Failure> {
     // A member that requires TLS may join later.
     let can_dial = files.trusted_authorities.is_some() || files.self_signed_years.is_some();
     let is_needed = can_dial || urls.any(|url| url.is_tls);
-    is_needed.then(|| peer_files(files, members.len() == 1)).transpose()
+    if !is_needed {
+        return Ok(None);
+    }
+    peer_files(files, members.len() == 1).map(Some)
 }
 
 /// Reads the certificates for clients.
@@ -438,7 +455,8 @@ fn peer_options(config: &ServeConfig) -> Result<TlsOptions, Failure> {
 
 /// The certificates for peers of a member that is alone in its cluster, or not.
 fn peer_files(files: &TlsFiles, is_alone: bool) -> Result<PeerTlsFiles, Failure> {
-    let (cert_file, key_file) = (files.certificate.clone(), files.private_key.clone());
+    let cert_file = files.certificate.clone();
+    let key_file = files.private_key.clone();
     let trusted_ca_file = match (&files.trusted_authorities, files.self_signed_years) {
         (Some(authority), _) => authority.clone(),
         (None, Some(_)) => return Ok(PeerTlsFiles::self_signed(cert_file, key_file)),

@@ -71,9 +71,10 @@ enum Lookup {
 }
 
 fn find(name: &str) -> Lookup {
-    let known = groups().flat_map(|(_, flags)| flags).find(|flag| flag.name == name);
-    let refused = || refused::FLAGS.iter().find(|flag| flag.name == name);
-    known.map(Lookup::Known).or_else(|| refused().map(Lookup::Refused)).unwrap_or(Lookup::Unknown)
+    if let Some(flag) = groups().flat_map(|(_, flags)| flags).find(|flag| flag.name == name) {
+        return Lookup::Known(flag);
+    }
+    refused::FLAGS.iter().find(|flag| flag.name == name).map_or(Lookup::Unknown, Lookup::Refused)
 }
 
 /// Finds a flag by its name or an alias, without dashes.
@@ -173,10 +174,12 @@ pub fn check(setting: &Setting) -> Result<Option<String>, ConfigError> {
         }
     };
     let is_neutral = value.is_empty() || flag.neutral.split('|').any(means);
-    match (is_neutral, flag.is_ignored) {
-        (true, _) => Ok(None),
-        (false, true) => Ok(Some(format!("{} has no effect: {}", setting.origin_name(), flag.reason))),
-        (false, false) => Err(setting.refused(format_args!("not supported: {}", flag.reason))),
+    if is_neutral {
+        Ok(None)
+    } else if flag.is_ignored {
+        Ok(Some(format!("{} has no effect: {}", setting.origin_name(), flag.reason)))
+    } else {
+        Err(setting.refused(format_args!("not supported: {}", flag.reason)))
     }
 }
 

@@ -36,6 +36,20 @@ pub struct TlsFiles {
 /// The URLs of a flag.
 type Listeners<'a> = (&'static str, &'a [Url]);
 
+/// The files of a member's own certificate.
+struct KeyPair {
+    certificate: PathBuf,
+    private_key: PathBuf,
+    /// `None` if the files were given.
+    self_signed_years: Option<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TlsVersion {
+    V1_2,
+    V1_3,
+}
+
 /// The names of the flags for one kind of listener.
 struct Names {
     certificate: &'static str,
@@ -100,9 +114,10 @@ impl Reader<'_> {
         listeners: &[Listeners<'_>],
     ) -> Result<Option<TlsFiles>, ConfigError> {
         let Names { certificate, authorities, authentication, .. } = names;
+        let is_for_peers = names.client_pair.is_some();
         let secure = listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls));
         // Unlike the certificate for peers, that for clients has no use without an https URL.
-        let is_idle = secure.is_none() && names.client_pair.is_none();
+        let is_idle = secure.is_none() && !is_for_peers;
         if is_idle && self.path(certificate).is_some() != self.path(names.private_key).is_some() {
             self.notes.push(format!(
                 "--{certificate} and --{} need each other. The one that is given is ignored, since no URL is https",
@@ -110,11 +125,10 @@ impl Reader<'_> {
             ));
             return Ok(None);
         }
+
         let mut trusted_authorities = self.path(authorities);
         let mut require_certificate = self.switch(authentication)? || trusted_authorities.is_some();
-        let Some((certificate_file, key_file, self_signed_years)) =
-            self.pair(names, data_dir, secure.map(|(name, _)| *name))?
-        else {
+        let Some(own) = self.pair(names, data_dir, secure.map(|(name, _)| *name))? else {
             if require_certificate {
                 self.notes.push(format!(
                     "--{authorities} and --{authentication} have no effect without --{certificate}"
@@ -122,25 +136,23 @@ impl Reader<'_> {
             }
             return Ok(None);
         };
-        let is_for_peers = names.client_pair.is_some();
         // No authority has signed the certificates that members make themselves.
-        if require_certificate
-            && self_signed_years.is_some()
-            && (is_for_peers || trusted_authorities.is_none())
-        {
+        let is_self_signed = own.self_signed_years.is_some();
+        if require_certificate && is_self_signed && (is_for_peers || trusted_authorities.is_none()) {
             self.notes.push(format!(
                 "--{authentication} has no effect with --{}, as in etcd: certificates are not checked",
                 names.automatic
             ));
-            (trusted_authorities, require_certificate) = (None, false);
+            trusted_authorities = None;
+            require_certificate = false;
         }
         if require_certificate && trusted_authorities.is_none() && secure.is_some() {
             return Err(self.setting(authentication).refused(format_args!(
                 "needs --{authorities}, the CA certificates for verifying the other side"
             )));
         }
-        if secure.is_none() && self_signed_years.is_none() {
-            let listen = listeners[0].0;
+        if secure.is_none() && !is_self_signed {
+            let (listen, _) = listeners[0];
             // A member also sends its peer certificate on outgoing connections.
             self.notes.push(match names.client_pair {
                 None => format!("--{certificate} is not used: --{listen} has no https URL"),
@@ -149,7 +161,11 @@ impl Reader<'_> {
                 ),
             });
         }
-        let client_pair = names.client_pair.map(|pair| self.given_pair(pair)).transpose()?.flatten();
+
+        let client_pair = match names.client_pair {
+            Some(pair) => self.given_pair(pair)?,
+            None => None,
+        };
         let revocation_list = self.path(names.revocation_list);
         let allowed_common_names = self.list(names.common_names);
         let allowed_host_names = self.list(names.host_names);
@@ -161,9 +177,9 @@ impl Reader<'_> {
             )));
         }
         Ok(Some(TlsFiles {
-            certificate: certificate_file,
-            private_key: key_file,
-            self_signed_years,
+            certificate: own.certificate,
+            private_key: own.private_key,
+            self_signed_years: own.self_signed_years,
             trusted_authorities,
             require_certificate,
             client_pair,
@@ -183,23 +199,26 @@ impl Reader<'_> {
         }
     }
 
-    /// The files of certificate and key, and the validity of a pair that the member generates.
-    /// `secure` is a flag with an https URL.
+    /// The given files, or those that the member generates. `secure` is a flag with an https URL.
     fn pair(
         &self,
         names: &'static Names,
         data_dir: &Path,
         secure: Option<&'static str>,
-    ) -> Result<Option<(PathBuf, PathBuf, Option<u32>)>, ConfigError> {
+    ) -> Result<Option<KeyPair>, ConfigError> {
         let Names { certificate, private_key, .. } = names;
         if let Some((certificate, private_key)) = self.given_pair([certificate, private_key])? {
-            return Ok(Some((certificate, private_key, None)));
+            return Ok(Some(KeyPair { certificate, private_key, self_signed_years: None }));
         }
         // A member without an https URL needs a certificate to dial the members that have one.
         if (secure.is_some() || names.client_pair.is_some()) && self.switch(names.automatic)? {
             let years = self.number_or_default("self-signed-cert-validity", "a number of years")?;
             let folder = data_dir.join(names.folder);
-            return Ok(Some((folder.join("cert.pem"), folder.join("key.pem"), Some(years))));
+            return Ok(Some(KeyPair {
+                certificate: folder.join("cert.pem"),
+                private_key: folder.join("key.pem"),
+                self_signed_years: Some(years),
+            }));
         }
         match secure {
             None => Ok(None),
@@ -215,8 +234,8 @@ impl Reader<'_> {
 
     /// The cipher suites for clients and members.
     pub fn cipher_suites(&mut self) -> Result<CipherSuites, ConfigError> {
-        let has_tls12 = self.tls_version("tls-min-version")? != Some(13);
-        let has_tls13 = self.tls_version("tls-max-version")? != Some(12);
+        let has_tls12 = self.tls_version("tls-min-version")? != Some(TlsVersion::V1_3);
+        let has_tls13 = self.tls_version("tls-max-version")? != Some(TlsVersion::V1_2);
         if !has_tls12 && !has_tls13 {
             return Err(self.setting("tls-max-version").expected("at least --tls-min-version"));
         }
@@ -234,13 +253,13 @@ impl Reader<'_> {
         Ok(suites)
     }
 
-    /// The minor version, counted from TLS 1.0 as 10; `None` if there is no such bound.
-    fn tls_version(&self, name: &'static str) -> Result<Option<u8>, ConfigError> {
+    /// `None` if there is no such bound.
+    fn tls_version(&self, name: &'static str) -> Result<Option<TlsVersion>, ConfigError> {
         let setting = self.setting(name);
         match setting.value.as_str() {
             "" => Ok(None),
-            "TLS1.2" => Ok(Some(12)),
-            "TLS1.3" => Ok(Some(13)),
+            "TLS1.2" => Ok(Some(TlsVersion::V1_2)),
+            "TLS1.3" => Ok(Some(TlsVersion::V1_3)),
             _ => Err(setting.expected("TLS1.2 or TLS1.3")),
         }
     }

@@ -52,12 +52,14 @@ pub(crate) fn parse_members(text: &str, token: &str) -> Result<Vec<InitialMember
     let mut names = BTreeMap::new();
     for pair in split_list(text) {
         let (name, url) = pair.split_once('=').ok_or_else(|| format!("{EXPECTED}; {pair:?} has no ="))?;
-        let (name, url) = (trim_quotes(name), trim_quotes(url));
+        let name = trim_quotes(name);
         if name.is_empty() {
             return Err(format!("{EXPECTED}; {pair:?} has no name"));
         }
-        let url = Url::parse(url)?;
-        if let Some(other) = names.insert(url.to_string(), name).filter(|other| *other != name) {
+        let url = Url::parse(trim_quotes(url))?;
+        if let Some(other) = names.insert(url.to_string(), name)
+            && other != name
+        {
             return Err(format!("different peer URLs for each member, but {other} and {name} share {url}"));
         }
         by_name.entry(name).or_default().push(url);
@@ -103,7 +105,9 @@ pub(crate) fn etcds_ids(peer_urls: &[Url], token: &str) -> (u64, u64) {
 /// The id of the cluster that is restored from a file with the flags of the cluster `founded`. Its
 /// log continues with other entries than the original's did, so their members must never meet.
 pub(crate) fn restored_cluster_id(founded: u64, file: &Path) -> io::Result<u64> {
-    let (mut file, mut digest, mut buffer) = (File::open(file)?, Xxh3::new(), vec![0; 1 << 20]);
+    let mut file = File::open(file)?;
+    let mut digest = Xxh3::new();
+    let mut buffer = vec![0; 1 << 20];
     loop {
         match file.read(&mut buffer)? {
             0 => break,

@@ -29,7 +29,9 @@ pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, Con
         settings.given("discovery-srv-name").map_or(String::new(), |name| format!("-{}", name.value));
     let zone = domain.value.trim_start_matches('.');
     let names = SERVICES.map(|(service, is_tls)| (format!("_{service}{suffix}._tcp.{zone}"), is_tls));
-    let (mut members, mut problem) = (Vec::new(), None);
+
+    let mut members = Vec::new();
+    let mut problem = None;
     for (name, is_tls) in &names {
         match resolver.service(name) {
             Ok(targets) => members.extend(targets.into_iter().map(|target| url(target, *is_tls))),
@@ -42,8 +44,9 @@ pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, Con
         let none = || format!("expected SRV records of {with} or {without}, found none");
         return Err(domain.refused(problem.unwrap_or_else(none)).transient());
     }
-    let own = ServeConfig::from_settings(&settings)?.config;
-    let (name, advertised) = (own.name, own.initial_advertise_peer_urls);
+
+    let ServeConfig { name, initial_advertise_peer_urls: advertised, .. } =
+        ServeConfig::from_settings(&settings)?.config;
     let is_own = |member: &Url| advertised.iter().any(|url| url.resolves_like(member));
     if !members.iter().any(is_own) {
         return Err(domain.refused(format_args!(
@@ -52,6 +55,7 @@ pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, Con
             urls::join(&advertised)
         )).transient());
     }
+
     // The other members publish their names when they start.
     let name_of = |url: &Url| if is_own(url) { name.clone() } else { format!("{}:{}", url.host, url.port) };
     let members: Vec<String> = members.iter().map(|url| format!("{}={url}", name_of(url))).collect();

@@ -27,7 +27,10 @@ pub fn question(arguments: &[String]) -> Option<Question> {
         match flag.split_once('=').unwrap_or((flag, "true")) {
             ("help" | "h", _) => return Some(Question::Help),
             ("version", value) => question = (parse_bool(value) == Some(true)).then_some(Question::Version),
-            _ if catalogue::name(flag).is_some_and(|name| name.kind == Kind::Value) => _ = rest.next(),
+            _ if catalogue::name(flag).is_some_and(|name| name.kind == Kind::Value) => {
+                // Skips the value.
+                rest.next();
+            }
             _ => {}
         }
     }
@@ -42,10 +45,16 @@ pub fn parse(arguments: &[String]) -> Result<Settings, ConfigError> {
         let Some(flag) = argument.strip_prefix('-').map(|flag| flag.strip_prefix('-').unwrap_or(flag)) else {
             return Err(not_a_flag(argument));
         };
-        if flag.is_empty() && argument == "--" {
-            return rest.next().map_or(Ok(settings), |word| Err(not_a_flag(word)));
+        if argument == "--" {
+            return match rest.next() {
+                Some(word) => Err(not_a_flag(word)),
+                None => Ok(settings),
+            };
         }
-        let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
+        let (name, value) = match flag.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (flag, None),
+        };
         if name.is_empty() || name.starts_with('-') {
             return Err(ConfigError::general(format!(
                 "{argument:?} is not a flag: flags look like --name=n1"

@@ -29,15 +29,11 @@ pub(crate) struct FollowConfig {
 
 impl Reader<'_> {
     pub(crate) fn follow(&self) -> Result<FollowConfig, ConfigError> {
-        let pair = |one: &'static str, other: &'static str| match (self.settings.given(one), self.path(other))
-        {
-            (Some(given), None) => Err(given.expected(format_args!("--{other} too"))),
-            (None, Some(_)) => Err(self.setting(other).expected(format_args!("--{one} too"))),
-            (given, path) => Ok(given.map(|it| it.value).zip(path)),
-        };
         let interval = self.setting("follow-compare-interval");
-        let compare_every = duration::parse(&interval.value).ok().filter(|it| *it >= COMPARE_INTERVAL_MIN);
-        let (urls, is_standby) = (self.advertise_urls("follow")?, self.switch("standby")?);
+        let compare_every =
+            duration::parse(&interval.value).ok().filter(|time| *time >= COMPARE_INTERVAL_MIN);
+        let urls = self.advertise_urls("follow")?;
+        let is_standby = self.switch("standby")?;
         if is_standby && urls.is_empty() {
             return Err(self
                 .setting("standby")
@@ -48,9 +44,25 @@ impl Reader<'_> {
             is_standby,
             is_read_only: self.switch("follow-read-only")?,
             authorities: self.path("follow-trusted-ca-file"),
-            certificate: pair("follow-cert-file", "follow-key-file")?.map(|(file, key)| (file.into(), key)),
-            login: pair("follow-user", "follow-password-file")?,
+            certificate: self
+                .value_with_file("follow-cert-file", "follow-key-file")?
+                .map(|(file, key)| (file.into(), key)),
+            login: self.value_with_file("follow-user", "follow-password-file")?,
             compare_every: compare_every.ok_or_else(|| interval.expected("at least a second, such as 1h"))?,
         })
+    }
+
+    /// The value of the flag `one` and the path in the flag `other`, which need each other.
+    fn value_with_file(
+        &self,
+        one: &'static str,
+        other: &'static str,
+    ) -> Result<Option<(String, PathBuf)>, ConfigError> {
+        match (self.settings.given(one), self.path(other)) {
+            (Some(given), Some(path)) => Ok(Some((given.value, path))),
+            (Some(given), None) => Err(given.expected(format_args!("--{other} too"))),
+            (None, Some(_)) => Err(self.setting(other).expected(format_args!("--{one} too"))),
+            (None, None) => Ok(None),
+        }
     }
 }

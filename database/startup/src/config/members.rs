@@ -29,6 +29,7 @@ impl Reader<'_> {
         }
         let pairs = if is_joining { with_names(&setting.value) } else { setting.value.clone() };
         let members = cluster::parse_members(&pairs, token).map_err(|expected| setting.expected(expected))?;
+
         // Names in the list are without surrounding quotes and spaces.
         let Some(own) = members.iter().find(|member| member.name == trim_quotes(name)).cloned() else {
             let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -40,7 +41,7 @@ impl Reader<'_> {
         // `member add` has announced the URLs of a member that joins, so etcd does not compare.
         let agrees = is_joining
             || self.advertises_the_machine(listen, &own.peer_urls)
-            || covers(&own.peer_urls, &advertised) && covers(&advertised, &own.peer_urls);
+            || (covers(&own.peer_urls, &advertised) && covers(&advertised, &own.peer_urls));
         if !agrees {
             return Err(setting.refused(format_args!(
                 "says that {name} is at {}, but --{ADVERTISE} says {}: make them equal",
@@ -69,6 +70,8 @@ impl Reader<'_> {
     }
 }
 
+/// Whether each of `some` may lead to the same server as one of `all`. Names are resolved only if
+/// the comparison of the texts fails.
 fn covers(some: &[Url], all: &[Url]) -> bool {
     some.iter().all(|url| {
         all.iter().any(|other| url.may_equal(other)) || all.iter().any(|other| url.resolves_like(other))

@@ -140,8 +140,9 @@ pub struct ServeConfig {
     pub cipher_suites: CipherSuites,
     /// From `--log-level`, `--log-outputs` and the flags that go with them.
     pub log: Log,
-    /// A request, and a batch of changes, is logged if it takes longer than this.
+    /// A request is logged if it takes longer than this.
     pub(crate) slow_request: Duration,
+    /// A batch of changes is logged if it takes longer than this to apply.
     pub(crate) slow_apply: Duration,
     /// The file of the audit log, and whether changes are refused while it cannot be written.
     pub(crate) audit_log: Option<(PathBuf, bool)>,
@@ -158,6 +159,7 @@ impl ServeConfig {
         let mut read = Reader { settings, notes: notes.collect::<Result<_, _>>()? };
         read.note_wrappings();
         read.note_feature_gates();
+
         let name = read.name()?;
         let token = read.setting("initial-cluster-token").value;
         let listen_client_urls = read.listen_urls("listen-client-urls")?;
@@ -175,6 +177,7 @@ impl ServeConfig {
             ("web-listen", &web_urls),
         ];
         let client_tls = read.client_tls(&data_dir, for_clients)?;
+
         let config = Self {
             member_id: own.id,
             cluster_id: cluster::cluster_id(&initial_cluster, &token),
@@ -200,8 +203,7 @@ impl ServeConfig {
             quota_bytes: read.quota()?,
             request_bytes_max: read.request_bytes_max()?,
             transaction_operations_max: read.transaction_operations_max()?,
-            streams_max: Some(read.number_or_default("max-concurrent-streams", "a number, such as 1000")?)
-                .filter(|streams| *streams < u32::MAX),
+            streams_max: read.streams_max()?,
             reuse_port: read.switch("socket-reuse-port")?,
             auto_compaction: read.auto_compaction()?,
             watch_progress_notify_interval: read.progress_interval()?,
@@ -249,7 +251,8 @@ impl ServeConfig {
 
     /// The certificates for clients, if a URL has TLS. Otherwise their files need not exist.
     pub fn served_client_tls(&self) -> Option<&TlsFiles> {
-        self.client_tls.as_ref().filter(|_| self.client_listen_urls().any(|url| url.is_tls))
+        let serves_tls = self.client_listen_urls().any(|url| url.is_tls);
+        if serves_tls { self.client_tls.as_ref() } else { None }
     }
 }
 
@@ -460,6 +463,12 @@ impl Reader<'_> {
         Ok(u32::try_from(operations).unwrap_or(u32::MAX))
     }
 
+    /// etcd's default, the highest number, stands for the server's own limit.
+    fn streams_max(&self) -> Result<Option<u32>, ConfigError> {
+        let streams = self.number_or_default("max-concurrent-streams", "a number, such as 1000")?;
+        Ok((streams < u32::MAX).then_some(streams))
+    }
+
     /// A period without a unit is in hours.
     fn auto_compaction(&mut self) -> Result<AutoCompaction, ConfigError> {
         let mode = self.setting("auto-compaction-mode");
@@ -471,9 +480,12 @@ impl Reader<'_> {
                 AutoCompaction::Periodic(Duration::from_secs(hours.min(u32::MAX.into()) * 3600))
             }
             ("periodic", None) => {
-                AutoCompaction::Periodic(duration::parse(&retention.value).map_err(|_| {
-                    retention.expected(format_args!("hours as a number, or {}", duration::EXPECTED))
-                })?)
+                let Ok(period) = duration::parse(&retention.value) else {
+                    return Err(
+                        retention.expected(format_args!("hours as a number, or {}", duration::EXPECTED))
+                    );
+                };
+                AutoCompaction::Periodic(period)
             }
             ("revision", Some(revisions)) => AutoCompaction::Revisions(revisions),
             // etcd counts its nanoseconds as revisions, which are never reached.
@@ -531,6 +543,7 @@ impl Reader<'_> {
         if outputs.is_empty() {
             outputs.push(LogOutput::Stderr);
         }
+
         let mut rotation = None;
         if self.switch("enable-log-rotation")? {
             let has_file = outputs.iter().any(|output| matches!(output, LogOutput::File(_)));

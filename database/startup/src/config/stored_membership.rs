@@ -51,6 +51,7 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     {
         return Err(ConfigError::general(problem));
     }
+
     let resolved = discovery::resolve(settings, &dns::Resolver::system());
     let mut loaded = match resolved.and_then(|settings| ServeConfig::from_settings(&settings)) {
         // etcd's data knows its members too, and they are read once it is taken over.
@@ -75,7 +76,9 @@ fn use_etcds_ids(config: &mut ServeConfig) {
     let [own] = &config.initial_cluster[..] else { return };
     let (cluster, member) = cluster::etcds_ids(&own.peer_urls, &config.initial_cluster_token);
     if !config.has_identity() || cluster_id_of(&config.data_dir) == Some(cluster) {
-        (config.cluster_id, config.member_id, config.initial_cluster[0].id) = (cluster, member, member);
+        config.cluster_id = cluster;
+        config.member_id = member;
+        config.initial_cluster[0].id = member;
     }
 }
 
@@ -95,6 +98,7 @@ fn use_stored_members(
     let own = members.iter().position(|member| member.id == membership.member_id);
     let own = own.expect("a membership has the member whose it is");
     refuse_flags_of_another(settings, config, &members, own)?;
+
     let stored = Stored { membership, members: &members, own: &members[own] };
     let given = FOUNDING.iter().filter_map(|name| settings.given(name));
     let ignored = given.filter(|given| stored.contradicts(given)).map(|given| given.origin_name());
@@ -108,6 +112,7 @@ fn use_stored_members(
             format_members(&members)
         ));
     }
+
     // Names may change: they are published again at each start. A member that joins has none yet.
     if settings.given("name").is_some() || members[own].name.is_empty() {
         members[own].name.clone_from(&config.name);
@@ -182,7 +187,8 @@ impl Stored<'_> {
             // The ids of the initial members are derived from the token.
             "initial-cluster-token" => {
                 let urls = &self.own.peer_urls;
-                let ids = [cluster::member_id(urls, &given.value), cluster::etcds_ids(urls, &given.value).1];
+                let (_, etcds_id) = cluster::etcds_ids(urls, &given.value);
+                let ids = [cluster::member_id(urls, &given.value), etcds_id];
                 self.membership.index == 0 && !ids.contains(&self.own.id)
             }
             _ => false,

@@ -49,6 +49,7 @@ impl Url {
             }
             other => return Err(format!("{EXPECTED}; the scheme {other:?} is neither http nor https")),
         };
+
         let rest = rest.trim_end_matches('/');
         if rest.contains(['/', '?', '#', '@']) {
             return Err(format!("{EXPECTED}; {text:?} has more than a host and a port"));
@@ -105,15 +106,18 @@ impl Url {
         let addresses = |url: &Url| -> Vec<SocketAddr> {
             (url.host.as_str(), url.port).to_socket_addrs().into_iter().flatten().collect()
         };
-        self == other
-            || !self.is_file && self.has_same_port(other) && {
-                let others = addresses(other);
-                addresses(self).iter().any(|address| others.contains(address))
-            }
+        if self == other {
+            return true;
+        }
+        if self.is_file || !self.has_same_port(other) {
+            return false;
+        }
+        let others = addresses(other);
+        addresses(self).iter().any(|address| others.contains(address))
     }
 
     fn has_same_port(&self, other: &Self) -> bool {
-        (self.is_tls, self.is_file, self.port) == (other.is_tls, other.is_file, other.port)
+        self.is_tls == other.is_tls && self.is_file == other.is_file && self.port == other.port
     }
 }
 

@@ -26,7 +26,8 @@ impl Reader<'_> {
         clients: &[Url],
         tls: Option<&TlsFiles>,
     ) -> Result<Option<WebConfig>, ConfigError> {
-        let (may_write, hosts) = (self.switch("web-write")?, self.web_hosts()?);
+        let may_write = self.switch("web-write")?;
+        let hosts = self.web_hosts()?;
         let listen = self.setting("web-listen");
         let url = match urls {
             [] => {

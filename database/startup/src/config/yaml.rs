@@ -79,7 +79,8 @@ pub fn is_yaml(path: &Path, text: &str) -> bool {
 pub fn parse(path: &Path, text: &str) -> Result<(Settings, Vec<String>), ConfigError> {
     let mut file = File { path, settings: Settings::default(), notes: Vec::new() };
     // The parser takes only a space between a key and its value, where etcd takes a tab too.
-    match tree::parse(text).or_else(|error| tree::parse(&text.replace(":\t", ": ")).map_err(|_| error)) {
+    let without_tabs = || tree::parse(&text.replace(":\t", ": "));
+    match tree::parse(text).or_else(|error| without_tabs().map_err(|_| error)) {
         Ok((Node::Null, _)) => {}
         Ok((Node::Table(entries), _)) => file.read_top(&entries)?,
         Ok((_, line)) => {
@@ -91,6 +92,7 @@ pub fn parse(path: &Path, text: &str) -> Result<(Settings, Vec<String>), ConfigE
         }
         Err((line, problem)) => return Err(file.syntax_error(text, line, &problem)),
     }
+
     file.notes.sort();
     if let Some(&(line, _)) = file.notes.get(NOTES_MAX) {
         let more = file.notes.drain(NOTES_MAX..).count();
@@ -145,8 +147,9 @@ impl File<'_> {
                 Some(Entry { value: Node::Table(entries), .. }) => self.read_section(entries, keys)?,
                 None | Some(Entry { value: Node::Null, .. }) => {}
                 Some(Entry { key, line, .. }) => {
+                    let (example, _) = keys[0];
                     return Err(
-                        self.error(*line, &format!("{key}: expected indented keys, such as {}", keys[0].0))
+                        self.error(*line, &format!("{key}: expected indented keys, such as {example}"))
                     );
                 }
             }

@@ -51,7 +51,9 @@ fn options(config: &ServeConfig) -> Options {
     options.skip_verification = true;
     if let Some(files) = &config.peer_tls {
         let own = (files.certificate.clone(), files.private_key.clone());
-        (options.certificate, options.private_key) = Some(files.client_pair.clone().unwrap_or(own)).unzip();
+        let (certificate, private_key) = files.client_pair.clone().unwrap_or(own);
+        options.certificate = Some(certificate);
+        options.private_key = Some(private_key);
     }
     options
 }
@@ -74,10 +76,14 @@ async fn find_running(
 }
 
 async fn ask<'m>(options: &Options, cluster_id: u64, id: u64, url: &'m str) -> Option<Running<'m>> {
-    let (_, members) = members(options, url).await.filter(|(cluster, _)| *cluster == cluster_id)?;
+    let (cluster, members) = members(options, url).await?;
+    if cluster != cluster_id {
+        return None;
+    }
     let voters = members.iter().filter(|member| member["isLearner"] != true);
     let voters = voters.filter_map(|member| member["id"].as_u64()).collect();
-    Some(Running { url, has_leader: get(options, url, "/downgrade/enabled").await.is_some(), voters, id })
+    let has_leader = get(options, url, "/downgrade/enabled").await.is_some();
+    Some(Running { url, has_leader, voters, id })
 }
 
 /// The id and the members of an etcd's cluster.
@@ -85,7 +91,9 @@ async fn members(options: &Options, url: &str) -> Option<(u64, Vec<serde_json::V
     let Document { head, body, .. } = get(options, url, "/members").await?;
     let mut headers = head.lines().filter_map(|line| line.split_once(": "));
     let (_, cluster) = headers.find(|(name, _)| name.eq_ignore_ascii_case("x-etcd-cluster-id"))?;
-    Some((u64::from_str_radix(cluster, 16).ok()?, serde_json::from_str(&body).ok()?))
+    let cluster_id = u64::from_str_radix(cluster, 16).ok()?;
+    let members = serde_json::from_str(&body).ok()?;
+    Some((cluster_id, members))
 }
 
 /// The whole response, if its status is 200.

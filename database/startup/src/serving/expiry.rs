@@ -39,7 +39,9 @@ pub fn watch(config: &ServeConfig, metrics: &Metrics) {
     metrics.register("synod_certificate_expiry_timestamp_seconds", help, expiries);
     tokio::spawn(async move {
         while let Some(warnings) = watched.upgrade().map(|ports| Expiries(ports).warnings(ASN1Time::now())) {
-            warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            for warning in warnings {
+                tracing::warn!("{warning}");
+            }
             tokio::time::sleep(CHECK_EVERY).await;
         }
     });
@@ -93,9 +95,10 @@ impl Expiries {
             for File { flag, path, first, warned } in files {
                 let Some(Expiry { time, subject }) = first else { continue };
                 let days = (time.timestamp() - now.timestamp()).div_euclid(DAY_SECONDS);
-                if days >= WARNING_DAYS || warned.replace(days) == Some(days) {
+                if days >= WARNING_DAYS || *warned == Some(days) {
                     continue;
                 }
+                *warned = Some(days);
                 let state = if days < 0 { "has expired" } else { "expires soon" };
                 let remedy = match tls.self_signed_years {
                     Some(_) if *path == tls.certificate => "Delete the file and restart, to get a new one",
@@ -144,8 +147,11 @@ impl Port {
         if self.files.iter().map(|file| &file.first).eq(&found) || !self.can_be_used() {
             return;
         }
-        for (file, first) in self.files.iter_mut().zip(found).filter(|(file, first)| file.first != *first) {
-            (file.first, file.warned) = (first, None);
+        for (file, first) in self.files.iter_mut().zip(found) {
+            if file.first != first {
+                file.first = first;
+                file.warned = None;
+            }
         }
     }
 
@@ -165,13 +171,15 @@ impl Port {
 /// The certificate in a file that expires first. One that stands beside its own renewal, with the
 /// same name and key, does not count.
 fn first_expiry(path: &Path) -> Option<Expiry> {
+    let pem = synod_transport::read_credentials(path).ok()?;
     let mut latest = BTreeMap::new();
-    for certificate in CertificateDer::pem_slice_iter(&synod_transport::read_credentials(path).ok()?) {
+    for certificate in CertificateDer::pem_slice_iter(&pem) {
         let certificate = certificate.ok()?;
         let Ok((_, fields)) = X509Certificate::from_der(&certificate) else { continue };
-        let (owner, time) =
-            ((fields.subject().to_string(), fields.public_key().raw.to_vec()), fields.validity().not_after);
-        latest.entry(owner).and_modify(|known: &mut ASN1Time| *known = time.max(*known)).or_insert(time);
+        let owner = (fields.subject().to_string(), fields.public_key().raw.to_vec());
+        let time = fields.validity().not_after;
+        let known = latest.entry(owner).or_insert(time);
+        *known = time.max(*known);
     }
     latest.into_iter().map(|((subject, _), time)| Expiry { time, subject }).min()
 }

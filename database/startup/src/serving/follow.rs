@@ -53,7 +53,7 @@ impl Dial for Member {
     }
 }
 
-/// Each login reads the file again, for the same reason.
+/// Each login reads the file again, because a move may outlast the password.
 struct PasswordFile {
     user: String,
     path: PathBuf,
@@ -90,11 +90,16 @@ pub fn options(serve: &ServeConfig) -> Result<FollowOptions, Failure> {
     for url in &config.urls {
         let mut member = Options::to([url.to_string()]);
         member.authorities.clone_from(&config.authorities);
-        (member.certificate, member.private_key) = config.certificate.clone().unzip();
+        if let Some((certificate, private_key)) = &config.certificate {
+            member.certificate = Some(certificate.clone());
+            member.private_key = Some(private_key.clone());
+        }
         Endpoint::all(&member).map_err(|failure| failure.within("the certificates for --follow"))?;
         options.members.push(Arc::new(Member(member)));
     }
-    if let Some((user, path)) = config.login.as_ref().filter(|_| !config.urls.is_empty()) {
+    if !config.urls.is_empty()
+        && let Some((user, path)) = &config.login
+    {
         let login = PasswordFile { user: user.clone(), path: path.clone() };
         login.read().map_err(Failure::usage)?;
         options.login = Some(Arc::new(login));

@@ -86,7 +86,7 @@ pub(super) fn take_over_unless_refused<T>(
         urls: known.peer_urls.clone(),
         addresses: Vec::new(),
     });
-    let (cluster_id, member_id) = (etcd.cluster_id, etcd.member_id);
+    let Membership { cluster_id, member_id, .. } = *etcd;
     let mut member = MemberConfig { cluster_id, member_id, members: members.collect(), ..member(config)? };
     if member.peer_tls.is_none() {
         // The flags need not name the members that have TLS.
@@ -117,6 +117,7 @@ fn unless_refused<T>(
         runtime.handle(),
     )
     .map_err(|error| refusal(config, &error.into()))?;
+
     let own = read();
     let has_read_all = own.as_ref().is_ok_and(|own| !own.is_waiting);
     let decided = own.and_then(|own| {
@@ -130,6 +131,7 @@ fn unless_refused<T>(
         tracing::warn!("--force-new-cluster: {stakes}");
         force()
     });
+
     if forced.is_err() && !has_read_all {
         runtime.block_on(inquiry.warn_rivals());
     }

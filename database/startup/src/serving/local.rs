@@ -134,7 +134,7 @@ pub async fn supervise(
                 let Some(config) = configs.iter().find(|config| config.member_id == member) else { continue };
                 let Some(index) = members.iter().position(|(name, _)| *name == config.name) else { continue };
                 local.remove(member);
-                let running = members.remove(index).1;
+                let (_, running) = members.remove(index);
                 // Dropping a member ends it as a crash would, and waits for its threads.
                 let crashed = tokio::task::spawn_blocking(move || drop(running));
                 let back_at = Instant::now() + DOWNTIME;

@@ -20,7 +20,8 @@ pub fn set_diverged_aside(config: &ServeConfig) -> Result<bool, Failure> {
 /// Prepares the empty directory of a member that a running cluster has seen start. If this returns
 /// `true`, the configuration must be loaded again.
 pub fn rejoin(config: &ServeConfig) -> Result<bool, Failure> {
-    let (member, tls) = (member(config)?, peer_options(config)?);
+    let member = member(config)?;
+    let tls = peer_options(config)?;
     let is_own = |cluster: &Membership, known: &KnownMember| {
         // With another token, the flags of a founder mean a new cluster at the same addresses.
         let is_meant =
@@ -28,7 +29,8 @@ pub fn rejoin(config: &ServeConfig) -> Result<bool, Failure> {
         known.id == config.member_id || (is_meant && is_at_own_urls(config, known))
     };
     let data_dir = config.data_dir.display();
-    let has_rejoined = runtime_to_ask()?.block_on(engine::rejoin(&member, &tls, is_own)).map_err(|error| match error {
+    let rejoined = runtime_to_ask()?.block_on(engine::rejoin(&member, &tls, is_own));
+    let has_rejoined = rejoined.map_err(|error| match error {
         engine::JoinError::StartedBefore { id, name } => Failure::usage(format!(
             "member {id:x} has already been bootstrapped: {name} runs at this member's peer URLs, with another data \
              directory than {data_dir}. Stop it first, or give this member URLs of its own and add it with `synod member add`"

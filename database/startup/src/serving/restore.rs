@@ -21,10 +21,7 @@ pub fn restore(
     // The id of the cluster needs a hash of the whole file, which takes hours for a disk image.
     check_restorable(file).map_err(|error| Failure::usage(error.to_string()))?;
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
-    // Members with different revisions or shards must not form one cluster.
-    let founded = config.cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
-    // Earlier releases choose other shards, because they count the history that a bump compacts.
-    let founded = founded ^ (u64::from(plan.copies > 0 && plan.bump_revision > 0) << 48);
+    let founded = id_with_plan(config.cluster_id, plan);
     let peer = |member: &InitialMember| PeerMember {
         id: member.id,
         name: member.name.clone(),
@@ -47,6 +44,15 @@ pub fn restore(
         cache_bytes: 0,
     };
     restore_and_continue(&member, file, plan, later).map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Mixes the plan into a cluster's id, since members with different revisions or shards must not
+/// form one cluster.
+fn id_with_plan(cluster_id: u64, plan: &RestorePlan) -> u64 {
+    /// Earlier releases choose other shards, because they count the history that a bump compacts.
+    const DIVIDED_AFTER_BUMP: u64 = 1 << 48;
+    let id = cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
+    if plan.copies > 0 && plan.bump_revision > 0 { id ^ DIVIDED_AFTER_BUMP } else { id }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::config::certificates::TlsFiles;
 use crate::config::urls::Url;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const YEARS_MAX: u32 = 1_000;
 /// Clocks of clients may be behind.
 const BACKDATED: Duration = Duration::from_secs(60 * 60);
 
@@ -63,7 +64,7 @@ fn make(hosts: Vec<String>, years: u32) -> Result<(String, String), rcgen::Error
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "synod");
     params.not_before = date_time_ymd(1970, 1, 1) + now.saturating_sub(BACKDATED);
-    params.not_after = params.not_before + YEAR.saturating_mul(years.min(1_000));
+    params.not_after = params.not_before + YEAR.saturating_mul(years.min(YEARS_MAX));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

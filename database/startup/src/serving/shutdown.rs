@@ -52,7 +52,11 @@ impl Shutdown {
         let mut started = STARTED.lock().unwrap_or_else(PoisonError::into_inner);
         match &*started {
             Some(shutdown) => Ok(shutdown.clone()),
-            None => Ok(started.insert(Shutdown::start()?).clone()),
+            None => {
+                let shutdown = Shutdown::start()?;
+                *started = Some(shutdown.clone());
+                Ok(shutdown)
+            }
         }
     }
 
@@ -67,8 +71,7 @@ impl Shutdown {
             failure: FirstFailure::default(),
             members: Members::default(),
         };
-        let (requested, members) = (shutdown.requested.clone(), shutdown.members.clone());
-        let failure = Arc::clone(&shutdown.failure);
+        let Shutdown { requested, failure, members } = shutdown.clone();
         let thread = thread::Builder::new().name("synod-signals".to_owned());
         let watching = thread.spawn(move || {
             let waiting = wait_for_forced_exit(signals, &requested, &members);
@@ -127,7 +130,9 @@ async fn wait_for_forced_exit(
 ) -> String {
     let mut request = requested.subscribe();
     tokio::select! {
-        () = signals.next() => drop(requested.send_replace(true)),
+        () = signals.next() => {
+            requested.send_replace(true);
+        }
         _ = request.wait_for(|requested| *requested) => {}
         () = notify_watchdog(members) => {}
     }

@@ -27,7 +27,7 @@ pub fn for_clients(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
         ("--listen-metrics-urls", &config.listen_metrics_urls, Scope::Metrics),
     ] {
         for socket in sockets(urls) {
-            let tls = tls.clone().filter(|_| socket.has_tls);
+            let tls = if socket.has_tls { tls.clone() } else { None };
             let bound = match socket.location {
                 Location::File(path) => Listener::bind_file(path, tls),
                 Location::Tcp(address) => Listener::bind_with(address, options(config), tls),
@@ -42,11 +42,10 @@ pub fn for_clients(config: &ServeConfig) -> Result<Vec<Listener>, Failure> {
             if config.accepts_local_names {
                 listener = listener.accepting_local_names();
             }
-            listeners.push(if socket.has_tls && socket.has_plain {
-                listener.accepting_plain()
-            } else {
-                listener
-            });
+            if socket.has_tls && socket.has_plain {
+                listener = listener.accepting_plain();
+            }
+            listeners.push(listener);
         }
     }
     Ok(listeners)

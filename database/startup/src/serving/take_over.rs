@@ -41,7 +41,8 @@ pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
 }
 
 fn take_over(config: &ServeConfig, options: &TakeOverOptions) -> Result<bool, Failure> {
-    let (mut shutdown, mut reported) = (None, None::<Instant>);
+    let mut shutdown = None;
+    let mut reported: Option<Instant> = None;
     let taken = take_over_etcd_with(&config.data_dir, options, |progress| {
         // Signals are caught only from here on. Before, there is no work to save, and a signal may
         // end the process at once.
@@ -58,7 +59,9 @@ fn take_over(config: &ServeConfig, options: &TakeOverOptions) -> Result<bool, Fa
         notify::status("");
     }
     let Some(taken) = taken else { return Ok(false) };
-    taken.notes.iter().for_each(|message| tracing::warn!("{message}"));
+    for message in &taken.notes {
+        tracing::warn!("{message}");
+    }
     tracing::info!(
         revision = taken.revision,
         kept = %taken.kept.display(),

@@ -4,7 +4,7 @@
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use synod_cli_support::Failure;
 
@@ -16,18 +16,19 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
         Failure::internal(format!("--wal-dir {}: {}: {error}", wal_dir.display(), path.display()))
     };
     let wanted = std::path::absolute(wal_dir).map_err(|error| failed(wal_dir, &error))?;
-    let found = match fs::symlink_metadata(&link) {
-        Ok(found) => Some(found),
-        Err(error) if error.kind() == ErrorKind::NotFound => None,
+    let has_log = match fs::symlink_metadata(&link) {
+        Ok(_) => true,
+        Err(error) if error.kind() == ErrorKind::NotFound => false,
         Err(error) => return Err(failed(&link, &error)),
     };
-    if found.is_some() {
+    if has_log {
         return match fs::canonicalize(&link) {
             Ok(place) if fs::canonicalize(&wanted).is_ok_and(|wanted| wanted == place) => Ok(()),
             Ok(place) => Err(is_elsewhere(&link, &place, &wanted)),
             Err(error) => Err(failed(&link, &error)),
         };
     }
+
     let member = data_dir.join("member");
     for directory in [&member, &wanted] {
         let mut builder = DirBuilder::new();
@@ -50,7 +51,7 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
 }
 
 fn is_elsewhere(link: &Path, place: &Path, wanted: &Path) -> Failure {
-    let [link, place, wanted]: [_; 3] = [link, place, wanted].map(PathBuf::from).map(|path| quoted(&path));
+    let [link, place, wanted] = [link, place, wanted].map(quoted);
     Failure::usage(format!(
         "--wal-dir {wanted}: this member's log is in {place}. To move it, run `mkdir -p {wanted} && cp -a {place}/. {wanted}/ && \
          mv {link} {link}.old && ln -s {wanted} {link}`, start the member, and then delete the old copy"

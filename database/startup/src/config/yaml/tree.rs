@@ -15,6 +15,8 @@ const DEPTH_MAX: usize = 16;
 const ANCHORS_MAX: usize = 128;
 /// The most entries that all `<<` together take from other tables. Each alias can take thousands.
 const MERGED_MAX: usize = 100_000;
+/// The parser's number for a node without an anchor.
+const NO_ANCHOR: usize = 0;
 
 #[derive(Clone, Debug)]
 pub enum Node {
@@ -42,7 +44,10 @@ pub fn parse(text: &str) -> Result<(Node, usize), SyntaxError> {
     loop {
         match builder.next()? {
             (Event::StreamStart | Event::DocumentStart, _) => {}
-            (event, line) => return Ok((builder.node(event, line, 0)?.unwrap_or(Node::Null), line)),
+            (event, line) => {
+                let root = builder.node(event, line, 0)?;
+                return Ok((root.unwrap_or(Node::Null), line));
+            }
         }
     }
 }
@@ -79,7 +84,7 @@ impl Builder<'_> {
                 (Node::Null, anchor)
             }
             Event::Scalar(text, _, anchor, _) => (Node::Scalar(text.into()), anchor),
-            Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or(Node::Null), 0),
+            Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or(Node::Null), NO_ANCHOR),
             Event::SequenceStart(anchor, _) => {
                 let mut items = Vec::new();
                 while let Some((item, _)) = self.child(depth)? {
@@ -90,7 +95,7 @@ impl Builder<'_> {
             Event::MappingStart(anchor, _) => (Node::Table(self.entries(depth)?.into()), anchor),
             _ => return Ok(None),
         };
-        if anchor != 0 {
+        if anchor != NO_ANCHOR {
             self.anchors.insert(anchor, node.clone());
         }
         Ok(Some(node))
@@ -98,7 +103,8 @@ impl Builder<'_> {
 
     /// The entries of a table, with those that `<<` takes from other tables.
     fn entries(&mut self, depth: usize) -> Result<Vec<Entry>, SyntaxError> {
-        let (mut entries, mut merged) = (Vec::new(), BTreeMap::new());
+        let mut entries = Vec::new();
+        let mut merged = BTreeMap::new();
         while let Some((key, line)) = self.child(depth)? {
             let value = self.child(depth)?.map_or(Node::Null, |(value, _)| value);
             let Node::Scalar(key) = key else { return Err((line, "expected a name as the key".into())) };
@@ -118,6 +124,8 @@ impl Builder<'_> {
                 }
             }
         }
+
+        // The table's own keys win.
         for entry in &entries {
             merged.remove(&entry.key);
         }
