@@ -1,9 +1,12 @@
 //! The checks that a running node makes, also in release builds.
 //!
-//! A node asserts after each step that it has kept its own rules. It also compares a leader's
-//! messages with its own committed and acknowledged entries. They can differ only if some node has
-//! lost its stable storage, or if the message is invalid. So the message is dropped, and the
-//! embedding program decides what follows: see [`Raft::contradiction`].
+//! A node asserts after each step that it has kept its own rules. The functions that change its
+//! term, its vote, its log, its base or its configuration also assert what they expect and what
+//! they leave. All this holds whatever the peers send.
+//!
+//! A node also compares a leader's messages with its own committed and acknowledged entries. They
+//! can differ only if some node has lost its stable storage, or if the message is invalid. So the
+//! message is dropped, and the embedding program decides what follows: see [`Raft::contradiction`].
 
 use core::fmt;
 
@@ -71,7 +74,7 @@ impl Raft {
     }
 
     /// Deliberate bugs are left for the checkers of the tests to find.
-    fn checks_itself(&self) -> bool {
+    pub(super) fn checks_itself(&self) -> bool {
         self.config.flaws == Flaws::default()
     }
 
@@ -103,6 +106,30 @@ impl Raft {
         );
         assert!(last.term <= now.term, "expected entries up to term {}, found {}", now.term.0, last.term.0);
         panic!("expected the leader of term {} only to append, found its log truncated", now.term.0);
+    }
+
+    /// Asserts that the term and the vote may replace those on disk (paper, figure 2).
+    pub(super) fn assert_vote_continues_disk(&self) {
+        let (term, vote) = self.durable_vote();
+        assert!(self.term >= term, "expected to write at least {term}, found {}", self.term);
+        assert!(
+            self.term > term || vote.is_none() || self.vote == vote,
+            "expected to write the durable vote {vote:?} of {term} again, found {:?}",
+            self.vote
+        );
+    }
+
+    /// Asserts that nothing refers to entries that were just removed from the log.
+    pub(super) fn assert_log_is_whole(&self) {
+        let base = self.log.base().index;
+        let last = self.log.last().index;
+        let durable = self.log.durable();
+        assert!(
+            (base..=last).contains(&durable),
+            "expected a durable entry from {base} to {last}, found {durable}"
+        );
+        let configured = self.log.configuration_index();
+        assert!(configured <= last, "expected a configuration up to {last}, found one at {configured}");
     }
 
     /// Whether the leader's entries `previous` and `entries` differ from committed ones.

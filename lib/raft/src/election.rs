@@ -274,6 +274,11 @@ impl Raft {
 
     /// Enters the next term and requests votes. `transfer`: the leader requested this election.
     pub(super) fn become_candidate(&mut self, cx: &Context<'_>, transfer: bool, fx: &mut Fx) {
+        assert!(
+            !self.is_leader(),
+            "expected a candidate that does not lead, found the leader of {}",
+            self.term
+        );
         let Some(term) = self.next_term(fx) else { return };
         self.term = term;
         self.vote = Some(self.me);
@@ -352,6 +357,7 @@ impl Raft {
         leader: Option<NodeId>,
         fx: &mut Fx,
     ) {
+        assert!(term >= self.term, "expected to follow in {} or a later one, found {term}", self.term);
         if term > self.term {
             self.term = term;
             self.vote = None;
@@ -398,6 +404,7 @@ impl Raft {
 
     /// Writes term and vote as they are. Messages wait for this write only if something changed.
     pub(super) fn rewrite_hard_state(&mut self, fx: &mut Fx) {
+        self.assert_vote_continues_disk();
         self.hard_state.written = fx.write(Write::Vote { term: self.term, vote: self.vote });
     }
 

@@ -121,17 +121,7 @@ impl Raft {
         let Some(first) = entries.first() else { return };
         let EntryId { index, term } = first.id();
         if index <= self.log.last().index {
-            assert!(
-                index > self.commit,
-                "expected to cut after the commit at {}, found {index}",
-                self.commit
-            );
-            let before = self.log.configuration_index();
-            fx.note("raft.truncated", self.log.last().index.0 - index.previous().0);
-            self.log.truncate(index);
-            if self.log.configuration_index() != before {
-                fx.emit(Event::Configured(self.log.configuration().clone()));
-            }
+            self.truncate_log(index, fx);
         }
         if term < self.log.last().term {
             // Only the flaw that skips the check above gets here.
@@ -142,6 +132,24 @@ impl Raft {
         if self.log.configuration_index() != before {
             self.follow_configuration(cx, fx);
         }
+    }
+
+    /// Removes the entries from `index` on, which the log must have.
+    fn truncate_log(&mut self, index: Index, fx: &mut Fx) {
+        assert!(!self.is_leader(), "expected a follower to cut its log, found the leader of {}", self.term);
+        assert!(index > self.commit, "expected to cut after the commit at {}, found {index}", self.commit);
+
+        let kept = index.previous();
+        let before = self.log.configuration_index();
+        fx.note("raft.truncated", self.log.last().index.0 - kept.0);
+        self.log.truncate(index);
+        if self.log.configuration_index() != before {
+            fx.emit(Event::Configured(self.log.configuration().clone()));
+        }
+
+        let last = self.log.last().index;
+        assert!(last == kept, "expected a log that was cut to {kept}, found one up to {last}");
+        self.assert_log_is_whole();
     }
 
     pub(super) fn on_heartbeat(

@@ -70,6 +70,7 @@ impl Raft {
     }
 
     fn append_configuration(&mut self, cx: &Context<'_>, configuration: Configuration, fx: &mut Fx) {
+        self.assert_may_enter(&configuration);
         // New members are first probed at the entry before this one.
         let next = self.log.last().index.next();
         self.append(Vec::from([Payload::Configuration(configuration)]), fx);
@@ -77,6 +78,27 @@ impl Raft {
         self.arm_leader_timers(fx);
         self.broadcast_appends(cx, fx);
         self.maybe_commit(cx, fx);
+    }
+
+    /// Asserts the rules that keep the majorities of successive configurations overlapping.
+    fn assert_may_enter(&self, next: &Configuration) {
+        assert!(
+            self.is_established(),
+            "expected a leader with a committed entry of {}, found none",
+            self.term
+        );
+        let configured = self.log.configuration_index();
+        assert!(
+            configured <= self.commit,
+            "expected a configuration that is committed, up to {}, found one at {configured}",
+            self.commit
+        );
+        let present = &self.log.configuration().voters;
+        let keeps_voters = next.voters == *present || next.outgoing == *present;
+        assert!(
+            keeps_voters || !self.checks_itself(),
+            "expected a configuration in which {present:?} still decide, found {next:?}"
+        );
     }
 
     /// Continues a change after the commit index rose: leaves the joint phase, or ends the change.

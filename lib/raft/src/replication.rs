@@ -105,6 +105,7 @@ impl Raft {
     /// Appends to the leader's own log and starts to write. Returns the first and the last new
     /// index.
     pub(super) fn append(&mut self, payloads: Vec<Payload>, fx: &mut Fx) -> (Index, Index) {
+        assert!(self.is_leader(), "expected a leader to create entries, found a {:?}", self.role());
         let first = self.log.last().index.next();
         let term = self.term;
         let entries: Vec<Entry> = payloads
@@ -124,14 +125,18 @@ impl Raft {
     pub(super) fn write_entries(&mut self, entries: Vec<Entry>, fx: &mut Fx) -> Index {
         let before = self.log.configuration_index();
         self.write_hard_state(fx);
+        let mut written = self.log.last().index;
         self.log.append(&entries);
-        let last = self.log.last().index;
+        let EntryId { term, index: last } = self.log.last();
+        assert!(term <= self.term, "expected to write entries up to {}, found {term}", self.term);
+
         for piece in self.cut_into_writes(entries) {
             let first = piece[0].index;
-            let last = piece[piece.len() - 1].index;
+            written = piece[piece.len() - 1].index;
             let ticket = fx.write(Write::Append(piece));
-            self.log.wrote(ticket, first, last);
+            self.log.wrote(ticket, first, written);
         }
+        assert!(written == last, "expected writes for the entries up to {last}, found them up to {written}");
         if self.log.configuration_index() != before {
             fx.emit(Event::Configured(self.log.configuration().clone()));
         }

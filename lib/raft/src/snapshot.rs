@@ -249,7 +249,23 @@ impl Raft {
     /// Makes the log begin after `point`, in memory and on disk. Later entries stay if the log
     /// contained `point`.
     pub(super) fn reset_log(&mut self, point: SnapshotMeta, fx: &mut Fx) {
+        let included = point.last_included();
+        assert!(
+            included.term <= self.term,
+            "expected a snapshot up to {}, found {}",
+            self.term,
+            included.term
+        );
+        assert!(
+            included.index >= self.commit || !self.checks_itself(),
+            "expected a snapshot that includes the commit at {}, found one at {}",
+            self.commit,
+            included.index
+        );
+
         let stays = self.log.rebase(point);
+        let found = self.log.base();
+        assert!(found == included, "expected a log that begins after {included:?}, found {found:?}");
         let base = self.log.base_meta();
         self.write_base(if stays { Write::Base(base) } else { Write::Reset(base) }, fx);
     }
@@ -271,9 +287,7 @@ impl Raft {
         }
         if base > self.log.base().index {
             fx.note("raft.compacted", base.0 - self.log.base().index.0);
-            self.log.compact(base);
-            let base = self.log.base_meta();
-            self.write_base(Write::Base(base), fx);
+            self.compact_log(base, fx);
         }
         fx.reply(id, Reply::Completed);
     }
@@ -284,10 +298,18 @@ impl Raft {
     pub fn drop_first_entry(&mut self, fx: &mut Fx) {
         let first = Index(1);
         if self.log.base().index < first && self.commit >= first {
-            self.log.compact(first);
-            let base = self.log.base_meta();
-            self.write_base(Write::Base(base), fx);
+            self.compact_log(first, fx);
         }
+    }
+
+    /// Removes the entries up to `base`, in memory and on disk.
+    fn compact_log(&mut self, base: Index, fx: &mut Fx) {
+        assert!(base <= self.commit, "expected to compact up to the commit at {}, found {base}", self.commit);
+        let last = self.log.last();
+        self.log.compact(base);
+        let found = self.log.last();
+        assert!(found == last, "expected a compacted log that still ends at {last:?}, found {found:?}");
+        self.write_base(Write::Base(self.log.base_meta()), fx);
     }
 
     /// The last entry that all followers have which receive a snapshot or catch up after one. A
@@ -304,6 +326,7 @@ impl Raft {
     /// Writes the log's new base and the vote, and then forgets the writes that are no longer
     /// needed.
     pub(super) fn write_base(&mut self, base: Write, fx: &mut Fx) {
+        self.assert_log_is_whole();
         self.base_ticket = fx.write(base);
         self.rewrite_hard_state(fx);
         let after = self.hard_state.written.max(self.base_ticket);
