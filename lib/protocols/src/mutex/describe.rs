@@ -62,11 +62,14 @@ pub(super) fn check_order(
     node: NodeId,
     inside: Option<u64>,
 ) -> Result<(), BrokenInvariant> {
-    let Some(entered) = inside.map(|stamp| (stamp, node)) else { return Ok(()) };
-    match last.replace(entered).filter(|last| *last != entered) {
-        Some(last) => in_order(last, entered).map_err(|sentence| BrokenInvariant::new("order", sentence)),
-        None => Ok(()),
+    let Some(stamp) = inside else { return Ok(()) };
+    let entered = (stamp, node);
+    let Some(before) = last.replace(entered) else { return Ok(()) };
+    if before == entered {
+        // The process is still inside.
+        return Ok(());
     }
+    in_order(before, entered).map_err(|sentence| BrokenInvariant::new("order", sentence))
 }
 
 /// Order (Lamport 1978, condition II): entries are granted in the order of (stamp, process). `last`
@@ -75,7 +78,8 @@ pub fn in_order(last: (u64, NodeId), entered: (u64, NodeId)) -> Result<(), Strin
     if last < entered {
         return Ok(());
     }
-    let ((before, first), (stamp, next)) = (last, entered);
+    let (before, first) = last;
+    let (stamp, next) = entered;
     Err(format!("{next} entered with request {stamp} after {first} with the later request {before}"))
 }
 

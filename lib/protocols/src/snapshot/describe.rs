@@ -54,7 +54,8 @@ impl Setup {
 /// The money of a global state: that in accounts, and that in transit.
 pub fn money(state: &GlobalState<Account, Transfer>) -> (u64, u64) {
     let accounts = state.states().map(|(_, account)| account.balance).sum();
-    (accounts, state.in_transit().map(|(_, _, transfer)| transfer.amount).sum())
+    let in_transit = state.in_transit().map(|(_, _, transfer)| transfer.amount).sum();
+    (accounts, in_transit)
 }
 
 /// Parses `pay n2 40`, `pay n2 40 logged=true`, `snapshot`, or `join n1 1`.

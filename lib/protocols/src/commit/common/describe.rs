@@ -1,5 +1,6 @@
 //! The parts of their descriptions that all protocols share.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -13,10 +14,12 @@ use super::*;
 pub const ROLES: &[(char, &str)] = &[('?', "in doubt"), ('C', "coordinating")];
 
 pub fn role_letter(node: &impl CommitNode, state: &LogState<Accounts>) -> char {
-    match (state.prepared.is_empty(), node.undecided().next()) {
-        (false, _) => '?',
-        (true, Some(_)) => 'C',
-        (true, None) => '·',
+    if !state.prepared.is_empty() {
+        '?'
+    } else if node.undecided().next().is_some() {
+        'C'
+    } else {
+        '·'
     }
 }
 
@@ -25,10 +28,15 @@ pub fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command<Ve
     if name != "commit" {
         return Err(TextError::Unknown);
     }
-    let parts = arguments.0.iter().filter_map(|(node, operations)| Some(((*node)?, operations.split(','))));
-    let work =
-        parts.map(|(node, operations)| Ok((parse(node)?, operations.map(parse).collect::<Result<_, _>>()?)));
-    Ok(Command::Commit { number: arguments.at(0)?, work: work.collect::<Result<_, TextError>>()? })
+    let number = arguments.at(0)?;
+    let mut work = BTreeMap::new();
+    for (node, operations) in &arguments.0 {
+        let Some(node) = node else { continue };
+        let participant = parse(node)?;
+        let operations = operations.split(',').map(parse).collect::<Result<_, _>>()?;
+        work.insert(participant, operations);
+    }
+    Ok(Command::Commit { number, work })
 }
 
 impl FromText for Operation {
@@ -45,9 +53,12 @@ impl FromText for Operation {
 
 /// The state of a node in one line: its balances, and its open transactions.
 pub fn summary(state: &LogState<Accounts>, open: impl Iterator<Item = String>) -> String {
-    let balances = state.resource.balances.iter().map(|(account, balance)| format!("{account}={balance}"));
-    let parts: Vec<String> = balances.chain(open).collect();
+    let parts: Vec<String> = balance_texts(&state.resource.balances).chain(open).collect();
     if parts.is_empty() { "no balance, no open transaction".into() } else { parts.join("; ") }
+}
+
+fn balance_texts(balances: &BTreeMap<char, i64>) -> impl Iterator<Item = String> {
+    balances.iter().map(|(account, balance)| format!("{account}={balance}"))
 }
 
 impl<B: Kinds> Kinds for Message<B> {
@@ -85,18 +96,9 @@ fn after_kind(body: &str, transaction: TransactionId) -> String {
     format!("{kind} {transaction}{rest}")
 }
 
-impl Outcome {
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Outcome::Commit => "commit",
-            Outcome::Abort => "abort",
-        }
-    }
-}
-
 words! {
     Accounts {
         Self { balances } if balances.is_empty() => "no balance";
-        Self { balances } => "{}", balances.iter().map(|(account, sum)| format!("{account}={sum}")).collect::<Vec<_>>().join(" ");
+        Self { balances } => "{}", balance_texts(balances).collect::<Vec<_>>().join(" ");
     }
 }

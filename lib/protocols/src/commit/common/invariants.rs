@@ -130,7 +130,8 @@ impl History {
         node: NodeId,
         outcome: Outcome,
     ) -> Result<(), BrokenInvariant> {
-        if let Some(participants) = self.participants.get(&transaction).filter(|_| outcome == Outcome::Commit)
+        if outcome == Outcome::Commit
+            && let Some(participants) = self.participants.get(&transaction)
         {
             let unwilling = |participant: &&NodeId| {
                 !matches!(self.votes.get(&(transaction, **participant)), Some(Vote::Yes | Vote::ReadOnly))
@@ -142,13 +143,18 @@ impl History {
                 ));
             }
         }
+
         let decisions = self.decisions.entry(transaction).or_default();
-        if let Some(before) = decisions.insert(node, outcome).filter(|before| *before != outcome) {
+        let before = decisions.insert(node, outcome);
+        if let Some(before) = before
+            && before != outcome
+        {
             return Err(BrokenInvariant::new(
                 "AC2",
                 format!("{node} decided {before:?} for {transaction}, and then {outcome:?}"),
             ));
         }
+
         match decisions.iter().find(|(_, other)| **other != outcome) {
             None => Ok(()),
             Some((other, _)) => Err(BrokenInvariant::new(
@@ -193,7 +199,8 @@ pub fn as_told<'a, N: CommitNode + 'a>(
         let differs =
             |(name, outcome): &(TransactionId, Outcome)| told.get(name).is_some_and(|told| told != outcome);
         if let Some((transaction, outcome)) = node.decided().find(differs) {
-            let (id, told) = (node.id(), told[&transaction]);
+            let id = node.id();
+            let told = told[&transaction];
             let sentence = format!("a client received {told:?} for {transaction}, but {id} has {outcome:?}");
             return Err(BrokenInvariant::new("AC2", sentence));
         }

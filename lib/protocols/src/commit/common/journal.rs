@@ -14,13 +14,21 @@ pub enum Local<T> {
     Event(Event),
 }
 
+/// A local message or an event in the journal's queue.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Waiting<T> {
+    /// The record that must be durable first, if there is one.
+    pub after: Option<Ticket>,
+    pub local: Local<T>,
+}
+
 /// The records that are not durable yet, and what waits for them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Journal<T> {
     /// The newest record about each transaction, until it is durable.
     pub(super) unsynced: BTreeMap<TransactionId, Ticket>,
-    /// The local messages and events, each with the record that must be durable first.
-    pub(super) local: VecDeque<(Option<Ticket>, Local<T>)>,
+    /// The local messages and events, oldest first.
+    pub(super) local: VecDeque<Waiting<T>>,
     /// Records since the last checkpoint.
     pub records: usize,
 }
@@ -60,15 +68,16 @@ impl<T> Journal<T> {
     /// `forced`, it waits until the transaction's newest record is durable.
     pub fn send<M: Machine<Message = T>>(
         &mut self,
-        (me, to): (NodeId, NodeId),
+        me: NodeId,
+        to: NodeId,
         transaction: TransactionId,
         message: T,
         forced: bool,
         fx: &mut Effects<'_, M>,
     ) {
-        let after = self.unsynced(transaction).filter(|_| forced);
+        let after = if forced { self.unsynced(transaction) } else { None };
         if to == me {
-            self.local.push_back((after, Local::Message(message)));
+            self.local.push_back(Waiting { after, local: Local::Message(message) });
             return;
         }
         match after {
@@ -79,7 +88,8 @@ impl<T> Journal<T> {
 
     /// Emits an event once the newest record about its transaction is durable.
     pub fn emit(&mut self, event: Event) {
-        self.local.push_back((self.unsynced(event.transaction()), Local::Event(event)));
+        let after = self.unsynced(event.transaction());
+        self.local.push_back(Waiting { after, local: Local::Event(event) });
     }
 
     /// Records that the writes up to `durable` are durable.
@@ -90,7 +100,8 @@ impl<T> Journal<T> {
     /// The next local message or event that does not wait for the disk any more. `durable` is the
     /// ticket of this step, if it has one.
     pub fn next_local(&mut self, durable: Option<Ticket>) -> Option<Local<T>> {
-        let ready = self.local.iter().position(|(after, _)| *after <= durable)?;
-        self.local.remove(ready).map(|(_, local)| local)
+        // `None` is less than any ticket, so what waits for no record is always ready.
+        let ready = self.local.iter().position(|waiting| waiting.after <= durable)?;
+        self.local.remove(ready).map(|waiting| waiting.local)
     }
 }

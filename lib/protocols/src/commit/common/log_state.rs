@@ -109,11 +109,10 @@ pub(in crate::commit) fn drop_oldest<V>(
     most: usize,
 ) -> Option<u64> {
     let all = TransactionId { coordinator, number: 0 }..=TransactionId { coordinator, number: u64::MAX };
-    let mut ids = known.range(all).map(|(transaction, _)| *transaction);
-    let oldest = ids.next()?;
-    if ids.count() < most {
+    if known.range(all.clone()).count() <= most {
         return None;
     }
+    let (&oldest, _) = known.range(all).next()?;
     known.remove(&oldest);
     Some(oldest.number)
 }

@@ -65,14 +65,17 @@ impl Resource for Accounts {
     fn can_promise<'a>(
         &self,
         work: &Vec<Operation>,
-        mut prepared: impl Iterator<Item = &'a Vec<Operation>>,
+        prepared: impl Iterator<Item = &'a Vec<Operation>>,
     ) -> bool {
         // Strict two-phase locking without waiting: shared locks to read, exclusive ones to change,
         // and a conflict refuses the work.
         let conflict = |a: &Operation, b: &Operation| a.account() == b.account() && !(a.reads() && b.reads());
-        if prepared.any(|other| work.iter().any(|a| other.iter().any(|b| conflict(a, b)))) {
+        let conflicts_with_work = |theirs: &Operation| work.iter().any(|ours| conflict(ours, theirs));
+        if prepared.flatten().any(conflicts_with_work) {
             return false;
         }
+
+        // No account may be overdrawn.
         let mut after = self.clone();
         after.apply(work);
         work.iter().all(|operation| after.balances.get(&operation.account()).copied().unwrap_or(0) >= 0)

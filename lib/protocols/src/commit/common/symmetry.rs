@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 
 use synod_machine::{NodeId, Rename};
 
-use super::journal::{Journal, Local};
+use super::journal::{Journal, Local, Waiting};
 use super::{Command, Coordinated, Event, LogState, Outcome, Prepared, Reply, Resource, TransactionId, Vote};
 
 macro_rules! names_nobody {
@@ -76,6 +76,13 @@ impl<T: Rename> Rename for Local<T> {
             Local::Message(message) => message.rename(names),
             Local::Event(event) => event.rename(names),
         }
+    }
+}
+
+impl<T: Rename> Rename for Waiting<T> {
+    fn rename(&mut self, names: &dyn Fn(NodeId) -> NodeId) {
+        let Waiting { after: _, local } = self;
+        local.rename(names);
     }
 }
 

@@ -17,6 +17,8 @@ impl<R: Resource> PaxosCommit<R> {
         }
     }
 
+    /// Phase 1b: promises the ballot unless a higher one is promised, and reports the accepted
+    /// votes.
     pub(super) fn on_phase1a(
         &mut self,
         from: NodeId,
@@ -57,17 +59,21 @@ impl<R: Resource> PaxosCommit<R> {
             self.send(leader, transaction, Body::Rejected(pledge.promised), fx);
             return;
         }
+
         let is_refused = votes.values().any(|vote| *vote == Vote::No);
         let proposals = votes.into_iter().map(|(node, value)| (node, Proposal { ballot, value }));
         pledge.promised = ballot;
         pledge.accepted.extend(proposals);
+
         let accepted = pledge.accepted.iter().filter(|(_, proposal)| proposal.ballot == ballot);
         let votes: Votes = accepted.map(|(node, proposal)| (*node, proposal.value)).collect();
         let all_agree = votes.len() >= participants.len() && votes.values().all(|vote| *vote == Vote::Yes);
         if !is_refused && !all_agree {
+            // Votes are missing, so the pledge changes only in memory.
             Record::Pledged { transaction, pledge }.apply(&mut self.log_state, self.config.outcomes_max);
             return;
         }
+
         self.write(transaction, Record::Pledged { transaction, pledge }, fx);
         if self.config.faster {
             for participant in participants.iter().copied().filter(|participant| *participant != leader) {

@@ -18,7 +18,9 @@ impl Describe for PaxosCommit<Accounts> {
 
     fn default_config(nodes: &[NodeId]) -> Arc<Config> {
         // An even number of acceptors survives no more failures than one less.
-        Arc::new(Config::new(nodes.iter().copied().take(nodes.len().saturating_sub(1) / 2 * 2 + 1)))
+        let failures = nodes.len().saturating_sub(1) / 2;
+        let acceptors = nodes.iter().copied().take(2 * failures + 1);
+        Arc::new(Config::new(acceptors))
     }
 
     fn set_option(config: &mut Arc<Config>, name: &str, value: &str) -> Result<(), TextError> {
@@ -85,8 +87,11 @@ fn ballot_text(ballot: Ballot) -> String {
 
 /// A ballot and its votes: ` 1.n4 n1:yes n2:no`. Ballot 0, that of the participants, is left out.
 fn proposal_text(ballot: Ballot, votes: &Votes) -> String {
-    let ballot = (ballot != Ballot::default()).then(|| format!(" {ballot}"));
-    ballot.into_iter().chain(votes.iter().map(|(node, vote)| format!(" {node}:{}", vote.name()))).collect()
+    let mut text = if ballot == Ballot::default() { String::new() } else { format!(" {ballot}") };
+    for (node, vote) in votes {
+        text += &format!(" {node}:{}", vote.name());
+    }
+    text
 }
 
 fn accepted_text(accepted: &Accepted) -> String {

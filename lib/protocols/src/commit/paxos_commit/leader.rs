@@ -48,6 +48,7 @@ impl Round {
 const DOUBLINGS_MAX: u32 = 3;
 
 impl<R: Resource> PaxosCommit<R> {
+    /// Starts a transaction as its first leader: asks each participant to prepare its part.
     pub(super) fn begin(
         &mut self,
         client: RequestId,
@@ -66,6 +67,7 @@ impl<R: Resource> PaxosCommit<R> {
             fx.reply(client, Reply::Refused(Refusal::Overloaded));
             return;
         }
+
         let participants: BTreeSet<NodeId> = work.keys().copied().collect();
         for (participant, work) in work {
             let participants = participants.clone();
@@ -92,10 +94,12 @@ impl<R: Resource> PaxosCommit<R> {
         round.promises.clear();
         round.attempts = round.attempts.saturating_add(1);
         pledge.promised = ballot;
+
         fx.note("paxos_commit.ballot", 1);
         if self.log_state.participant.prepared.contains_key(&transaction) {
             self.journal.emit(Event::InDoubt(transaction));
         }
+
         self.write(transaction, Record::Pledged { transaction, pledge }, fx);
         for acceptor in self.config.clone().acceptors.iter() {
             self.send(*acceptor, transaction, Body::Phase1a(ballot), fx);
@@ -122,6 +126,7 @@ impl<R: Resource> PaxosCommit<R> {
         if is_known || round.promises.len() != self.config.quorum() {
             return;
         }
+
         let vote = |participant: &NodeId| {
             let reported = round.promises.values().filter_map(|accepted| accepted.get(participant));
             match reported.max_by_key(|proposal| proposal.ballot) {
@@ -130,14 +135,17 @@ impl<R: Resource> PaxosCommit<R> {
                 _ => Vote::No,
             }
         };
+
         let participants = round.participants.clone();
         let votes: Votes = participants.iter().map(|participant| (*participant, vote(participant))).collect();
         for acceptor in self.config.clone().acceptors.iter() {
-            let (votes, participants) = (votes.clone(), participants.clone());
+            let votes = votes.clone();
+            let participants = participants.clone();
             self.send(*acceptor, transaction, Body::Phase2a { ballot, votes, participants }, fx);
         }
     }
 
+    /// Counts an acceptor's votes, and ends the transaction once a quorum has decided it.
     pub(super) fn on_phase2b(
         &mut self,
         from: NodeId,
@@ -150,6 +158,7 @@ impl<R: Resource> PaxosCommit<R> {
         round.accepted.insert(from, (ballot, votes));
         let Some(outcome) = round.outcome(ballot, self.config.quorum()) else { return };
         let participants = round.participants.clone();
+
         // With Faster Paxos Commit the participants receive it from the acceptors.
         let announces = if ballot == Ballot::default() {
             round.client.is_some() && !self.config.faster
@@ -157,9 +166,10 @@ impl<R: Resource> PaxosCommit<R> {
             ballot.proposer == self.me
         };
         self.finish(transaction, outcome, fx);
-        for participant in participants.into_iter().filter(|participant| announces && *participant != self.me)
-        {
-            fx.send(participant, Message { transaction, body: Body::Decision(outcome) });
+        if announces {
+            for participant in participants.into_iter().filter(|participant| *participant != self.me) {
+                fx.send(participant, Message { transaction, body: Body::Decision(outcome) });
+            }
         }
     }
 

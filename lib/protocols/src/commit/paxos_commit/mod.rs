@@ -103,6 +103,7 @@ pub struct PaxosCommit<R: Resource> {
     me: NodeId,
     config: Arc<Config>,
     log_state: LogState<R>,
+    /// The transactions whose outcome this node waits for, as first leader or as participant.
     rounds: BTreeMap<TransactionId, Round>,
     journal: Journal<Message<Body<R::Work>>>,
 }
@@ -209,7 +210,7 @@ impl<R: Resource> PaxosCommit<R> {
     fn send(&mut self, to: NodeId, transaction: TransactionId, body: Body<R::Work>, fx: &mut Fx<R>) {
         let is_vote = matches!(body, Body::Phase2a { ballot, .. } if ballot == Ballot::default());
         let forced = !(is_vote && self.config.flaws.vote_before_durable);
-        self.journal.send((self.me, to), transaction, Message { transaction, body }, forced, fx);
+        self.journal.send(self.me, to, transaction, Message { transaction, body }, forced, fx);
     }
 }
 
@@ -279,22 +280,22 @@ impl<R: Resource> Machine for PaxosCommit<R> {
             view.show(&alloc::format!("in doubt {transaction}, locks"), work);
         }
         for (transaction, round) in &self.rounds {
-            let (ballot, answers) = (round.ballot, round.accepted.len());
+            let ballot = round.ballot;
+            let answers = round.accepted.len();
             view.text(
                 &alloc::format!("waits for {transaction}"),
                 format_args!("ballot {ballot}, answers: {answers}"),
             );
         }
         view.show("resource", &self.log_state.participant.resource);
-        view.pairs(
-            "outcomes",
-            self.log_state.participant.outcomes.iter().map(|(id, outcome)| (id, outcome.word())),
-        );
+        let outcomes = &self.log_state.participant.outcomes;
+        view.pairs("outcomes", outcomes.iter().map(|(id, outcome)| (id, outcome.name())));
         view.pairs(
             "votes",
             self.log_state.pledges.iter().map(|(id, pledge)| (id, alloc::format!("{pledge:?}"))),
         );
         view.show("records", self.journal.records);
+
         let silent = |round: &Round| {
             let has_answered = |node: &NodeId| round.promises.contains_key(node) || *node == self.me;
             self.config.acceptors.iter().copied().filter(|node| !has_answered(node)).collect::<Vec<_>>()

@@ -45,9 +45,11 @@ impl<R: Resource> PaxosCommit<R> {
             self.journal.emit(Event::Voted(transaction, Vote::No));
             Vote::No
         };
+
         let votes = Votes::from([(self.me, vote)]);
         for acceptor in self.config.clone().first_acceptors() {
-            let (votes, participants) = (votes.clone(), participants.clone());
+            let votes = votes.clone();
+            let participants = participants.clone();
             let ballot = Ballot::default();
             self.send(acceptor, transaction, Body::Phase2a { ballot, votes, participants }, fx);
         }
@@ -57,8 +59,8 @@ impl<R: Resource> PaxosCommit<R> {
         let state = &self.log_state.participant;
         // An abort that arrives before the request to prepare is recorded, so that this participant
         // does not promise anything afterwards.
-        if self.rounds.contains_key(&transaction) || (outcome == Outcome::Abort && state.is_new(transaction))
-        {
+        let is_early_abort = outcome == Outcome::Abort && state.is_new(transaction);
+        if self.rounds.contains_key(&transaction) || is_early_abort {
             self.finish(transaction, outcome, fx);
         }
     }

@@ -9,6 +9,7 @@ use super::{
 };
 
 impl<R: Resource> ThreePhase<R> {
+    /// The first phase at the coordinator: asks each participant for its vote.
     pub(super) fn begin(
         &mut self,
         client: RequestId,
@@ -25,6 +26,7 @@ impl<R: Resource> ThreePhase<R> {
             fx.reply(client, Reply::Refused(Refusal::Overloaded));
             return;
         }
+
         let participants: BTreeSet<NodeId> = work.keys().copied().collect();
         for (participant, work) in work {
             let participants = participants.clone();
@@ -34,6 +36,7 @@ impl<R: Resource> ThreePhase<R> {
         self.wait(transaction, self.config.votes_within, fx);
     }
 
+    /// The first phase at a participant: it votes, and writes its promise before a Yes.
     pub(super) fn on_prepare(
         &mut self,
         transaction: TransactionId,
@@ -48,6 +51,7 @@ impl<R: Resource> ThreePhase<R> {
             self.send(transaction.coordinator, transaction, Body::Vote(vote), fx);
             return;
         }
+
         let vote = if self.log_state.can_promise(&work) { Vote::Yes } else { Vote::No };
         if vote == Vote::Yes {
             participants.insert(self.me);
@@ -73,8 +77,11 @@ impl<R: Resource> ThreePhase<R> {
             // It has aborted already.
             participants.remove(&from);
             self.decide(transaction, Outcome::Abort, fx);
-        } else if willing.insert(from) && willing.len() == participants.len() {
-            self.begin_precommit(transaction, fx);
+        } else {
+            let is_new = willing.insert(from);
+            if is_new && willing.len() == participants.len() {
+                self.begin_precommit(transaction, fx);
+            }
         }
     }
 
@@ -87,6 +94,7 @@ impl<R: Resource> ThreePhase<R> {
         fx.disarm(super::Timeout(transaction));
         let record = Record::Precommitted { transaction, participants: participants.clone() };
         self.write(transaction, record, fx);
+
         let mut silent = participants;
         silent.remove(&self.me);
         for participant in silent.iter().copied().chain([self.me]) {
@@ -116,6 +124,7 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
+    /// The third phase: commits when the last acknowledgement arrives.
     pub(super) fn on_ack(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         if let Some(Phase::Precommitting { silent, .. }) = self.phases.get_mut(&transaction)
             && silent.remove(&from)
@@ -127,7 +136,8 @@ impl<R: Resource> ThreePhase<R> {
 
     /// Decides, as coordinator or backup, and sends the decision to the others.
     pub(super) fn decide(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
-        let (me, members) = (self.me, self.members(transaction));
+        let me = self.me;
+        let members = self.members(transaction);
         self.finish(transaction, outcome, fx);
         for member in members.into_iter().filter(|member| *member != me) {
             self.send(member, transaction, Body::Decision(outcome), fx);
@@ -140,13 +150,17 @@ impl<R: Resource> ThreePhase<R> {
         self.journal.emit(Event::Decided(transaction, outcome));
         self.precommitted.remove(&transaction);
         fx.disarm(super::Timeout(transaction));
+
         if let Some(Phase::Voting { client, .. } | Phase::Precommitting { client: Some(client), .. }) =
             self.phases.remove(&transaction)
         {
             let reply = Reply::Decided(outcome);
-            match self.journal.unsynced(transaction).filter(|_| outcome == Outcome::Commit) {
-                Some(ticket) => fx.hold(ticket, |fx| fx.reply(client, reply)),
-                None => fx.reply(client, reply),
+            if outcome == Outcome::Commit
+                && let Some(ticket) = self.journal.unsynced(transaction)
+            {
+                fx.hold(ticket, |fx| fx.reply(client, reply));
+            } else {
+                fx.reply(client, reply);
             }
         }
     }
@@ -154,7 +168,8 @@ impl<R: Resource> ThreePhase<R> {
     pub(super) fn on_decision(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         // An abort that arrives before the request to prepare is recorded, so that this participant
         // does not promise anything afterwards.
-        if self.is_open(transaction) || (outcome == Outcome::Abort && self.log_state.is_new(transaction)) {
+        let is_early_abort = outcome == Outcome::Abort && self.log_state.is_new(transaction);
+        if self.is_open(transaction) || is_early_abort {
             self.finish(transaction, outcome, fx);
         }
     }

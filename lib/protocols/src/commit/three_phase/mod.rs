@@ -211,12 +211,12 @@ impl<R: Resource> ThreePhase<R> {
     /// lead.
     fn members(&self, transaction: TransactionId) -> Vec<NodeId> {
         let LogState { coordinated, prepared, .. } = &self.log_state;
-        let participants = match self.phases.get(&transaction) {
-            Some(Phase::Voting { participants, .. }) => Some(participants),
-            _ => match coordinated.get(&transaction) {
-                Some(Coordinated { told, .. }) => Some(told),
-                None => prepared.get(&transaction).map(|Prepared { peers, .. }| peers),
-            },
+        let participants = if let Some(Phase::Voting { participants, .. }) = self.phases.get(&transaction) {
+            Some(participants)
+        } else if let Some(Coordinated { told, .. }) = coordinated.get(&transaction) {
+            Some(told)
+        } else {
+            prepared.get(&transaction).map(|Prepared { peers, .. }| peers)
         };
         let participants = participants.into_iter().flatten().copied();
         let others = participants.filter(|node| *node != transaction.coordinator);
@@ -277,7 +277,7 @@ impl<R: Resource> ThreePhase<R> {
     fn send(&mut self, to: NodeId, transaction: TransactionId, body: Body<R::Work>, fx: &mut Fx<R>) {
         let forced =
             matches!(body, Body::Vote(Vote::Yes) | Body::Precommit | Body::Decision(Outcome::Commit));
-        self.journal.send((self.me, to), transaction, Message { transaction, body }, forced, fx);
+        self.journal.send(self.me, to, transaction, Message { transaction, body }, forced, fx);
     }
 }
 
@@ -360,8 +360,9 @@ impl<R: Resource> Machine for ThreePhase<R> {
             view.text(&alloc::format!("leads {transaction}"), activity);
         }
         view.show("resource", &self.log_state.resource);
-        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.word())));
+        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.name())));
         view.show("records", self.journal.records);
+
         // In every other state a timeout lets the node go on by itself.
         let recovering = self.in_doubt().filter(|(_, state, _)| *state == State::Recovering);
         view.waits_for(recovering.flat_map(|(id, ..)| self.members(id)).filter(|node| *node != self.me));

@@ -59,6 +59,7 @@ impl<R: Resource> ThreePhase<R> {
         for member in &silent {
             self.send(*member, transaction, Body::Inquire, fx);
         }
+
         let is_alone = silent.is_empty();
         self.phases.insert(transaction, Phase::Collecting { silent, waiting: BTreeSet::new() });
         self.wait(transaction, self.config.answers_within, fx);
@@ -96,6 +97,7 @@ impl<R: Resource> ThreePhase<R> {
             self.send(from, transaction, Body::Decision(outcome), fx);
             return;
         }
+
         let state = match self.phases.get(&transaction) {
             Some(Phase::Recovering { .. }) => State::Recovering,
             _ if !self.is_open(transaction) => return,
@@ -120,8 +122,12 @@ impl<R: Resource> ThreePhase<R> {
                     return;
                 }
                 match state {
-                    State::Wait => drop(waiting.insert(from)),
-                    State::Precommit => drop(self.precommitted.insert(transaction)),
+                    State::Wait => {
+                        waiting.insert(from);
+                    }
+                    State::Precommit => {
+                        self.precommitted.insert(transaction);
+                    }
                     State::Recovering => {}
                 }
                 if silent.is_empty() {

@@ -33,6 +33,7 @@ pub enum Phase<W> {
 }
 
 impl<R: Resource> TwoPhase<R> {
+    /// Starts the voting phase, unless the command must be refused.
     pub(super) fn begin(
         &mut self,
         id: RequestId,
@@ -51,6 +52,7 @@ impl<R: Resource> TwoPhase<R> {
             fx.reply(id, Reply::Refused(Refusal::Overloaded));
             return;
         }
+
         // Without this record, a crash before the decision would leave nothing, which means commit.
         // Read-only participants are never in doubt. If there are no others the record is useless,
         // and after a crash it would abort a transaction that was reported to the client as
@@ -61,6 +63,7 @@ impl<R: Resource> TwoPhase<R> {
         if collects && !self.config.flaws.skip_collecting {
             self.write(transaction, Record::Collecting { transaction, participants }, fx);
         }
+
         self.ask_for_votes(transaction, &work, fx);
         self.coordinating.insert(transaction, Phase::Voting { client: id, work, votes: BTreeMap::new() });
         fx.arm(Timer::Votes(transaction), self.config.votes_within..=self.config.votes_within);
@@ -104,14 +107,18 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
+    /// The decision phase: records the outcome if the presumption requires it, and tells the
+    /// participants and the client.
     fn decide(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         let Some(Phase::Voting { client, work, votes }) = self.coordinating.remove(&transaction) else {
             return;
         };
         fx.disarm(Timer::Votes(transaction));
+
         // Participants that voted No or read-only need no decision. Silent ones may have voted Yes.
         let concerned = |node: &NodeId| matches!(votes.get(node), None | Some(Vote::Yes));
         let told: BTreeSet<NodeId> = work.keys().copied().filter(concerned).collect();
+
         let presumption = self.config.presumption;
         let collecting = self.log_state.coordinated.contains_key(&transaction);
         let mut forced = false;
@@ -124,15 +131,18 @@ impl<R: Resource> TwoPhase<R> {
             self.write(transaction, Record::Decided { transaction, outcome, told: told.clone() }, fx);
             forced = !self.config.flaws.tell_before_durable;
         }
+
         for participant in &told {
             self.send(*participant, Message::Decision { transaction, outcome }, forced, fx);
         }
         self.journal.emit(Event::Decided(transaction, outcome));
         let reply = Reply::Decided(outcome);
-        match self.journal.unsynced(transaction).filter(|_| forced) {
-            Some(ticket) => fx.hold(ticket, |fx| fx.reply(client, reply)),
-            None => fx.reply(client, reply),
+        if forced && let Some(ticket) = self.journal.unsynced(transaction) {
+            fx.hold(ticket, |fx| fx.reply(client, reply));
+        } else {
+            fx.reply(client, reply);
         }
+
         if !told.is_empty() && presumption.acknowledges(outcome) {
             self.coordinating.insert(transaction, Phase::Telling { outcome, unacknowledged: told });
             fx.arm(Timer::Acks(transaction), self.config.retry..=self.config.retry);
@@ -158,7 +168,8 @@ impl<R: Resource> TwoPhase<R> {
         let Some(Phase::Telling { outcome, unacknowledged }) = self.coordinating.get(&transaction) else {
             return;
         };
-        let (outcome, silent) = (*outcome, unacknowledged.iter().copied().collect::<Vec<_>>());
+        let outcome = *outcome;
+        let silent: Vec<NodeId> = unacknowledged.iter().copied().collect();
         for participant in silent {
             self.send(participant, Message::Decision { transaction, outcome }, true, fx);
         }

@@ -44,8 +44,8 @@ pub const DELAYS_UNTIL_DECIDED: u64 = 2;
 /// The cost if all vote Yes or read-only.
 pub fn commit(presumption: Presumption, load: Load) -> Cost {
     let Load { updating, reading } = load;
-    let told = u64::from(updating > 0);
-    let collecting = if presumption == Presumption::Commit { told } else { 0 };
+    let decision_records = u64::from(updating > 0);
+    let collecting_records = if presumption == Presumption::Commit { decision_records } else { 0 };
     let per_participant = match presumption {
         Presumption::Nothing | Presumption::Abort => 2,
         Presumption::Commit => 1,
@@ -53,7 +53,7 @@ pub fn commit(presumption: Presumption, load: Load) -> Cost {
     Cost {
         messages: 2 * (updating + reading) + updating,
         acknowledgements: if presumption == Presumption::Commit { 0 } else { updating },
-        coordinator_forced: collecting + told,
+        coordinator_forced: collecting_records + decision_records,
         participants_forced: per_participant * updating,
     }
 }

@@ -264,7 +264,7 @@ impl<R: Resource> TwoPhase<R> {
 
     /// Sends a message. If `forced`, it waits until the transaction's newest record is durable.
     fn send(&mut self, to: NodeId, message: Message<R::Work>, forced: bool, fx: &mut Fx<R>) {
-        self.journal.send((self.me, to), message.transaction(), message, forced, fx);
+        self.journal.send(self.me, to, message.transaction(), message, forced, fx);
     }
 }
 
@@ -318,11 +318,11 @@ impl<R: Resource> Machine for TwoPhase<R> {
             Input::Fire(Timer::Votes(transaction)) => self.on_votes_timer(transaction, fx),
             Input::Fire(Timer::Acks(transaction)) => self.resend_decision(transaction, fx),
             Input::Fire(Timer::InDoubt(transaction)) => self.on_doubt_timer(transaction, fx),
-            Input::Durable(ticket) => durable = Some(ticket),
+            Input::Durable(ticket) => {
+                self.journal.confirm(ticket);
+                durable = Some(ticket);
+            }
             Input::Link { .. } => {}
-        }
-        if let Some(durable) = durable {
-            self.journal.confirm(durable);
         }
         while let Some(local) = self.journal.next_local(durable) {
             match local {
@@ -347,13 +347,13 @@ impl<R: Resource> Machine for TwoPhase<R> {
                 Phase::Telling { outcome, unacknowledged } => {
                     view.text(
                         &name,
-                        format_args!("{}, {} to acknowledge", outcome.word(), unacknowledged.len()),
+                        format_args!("{}, {} to acknowledge", outcome.name(), unacknowledged.len()),
                     );
                 }
             }
         }
         view.show("resource", &self.log_state.resource);
-        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.word())));
+        view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.name())));
         view.show("records", self.journal.records);
         view.waits_for(awaited.into_iter().filter(|node| *node != self.me));
     }

@@ -10,6 +10,7 @@ use super::{
 };
 
 impl<R: Resource> TwoPhase<R> {
+    /// The voting phase: votes Yes after a *prepared* record, read-only without one, or No.
     pub(super) fn on_prepare(
         &mut self,
         transaction: TransactionId,
@@ -75,9 +76,11 @@ impl<R: Resource> TwoPhase<R> {
         let in_doubt = self.log_state.prepared.contains_key(&transaction);
         // An abort that arrives before the request to prepare is recorded. Otherwise this
         // participant would then vote Yes.
-        if in_doubt || (outcome == Outcome::Abort && self.log_state.is_new(transaction)) {
+        let is_early_abort = outcome == Outcome::Abort && self.log_state.is_new(transaction);
+        if in_doubt || is_early_abort {
             self.resolve(transaction, outcome, fx);
         }
+
         // The decision may come from another participant, but only the coordinator waits for an
         // acknowledgement.
         if from == transaction.coordinator && self.config.presumption.acknowledges(outcome) {
@@ -93,6 +96,7 @@ impl<R: Resource> TwoPhase<R> {
             self.resolve(transaction, Outcome::Abort, fx);
             return;
         }
+
         fx.note("two_phase.in_doubt", 1);
         self.journal.emit(Event::InDoubt(transaction));
         self.send(transaction.coordinator, Message::Inquire { transaction }, false, fx);

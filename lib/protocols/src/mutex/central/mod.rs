@@ -93,7 +93,9 @@ struct Queue {
 pub struct Process {
     me: NodeId,
     coordinator: NodeId,
+    /// Empty except at the coordinator.
     queue: Queue,
+    /// The client that waits to enter.
     waiting: Option<RequestId>,
     is_inside: bool,
 }
@@ -114,6 +116,18 @@ impl Process {
         self.waiting.is_some()
     }
 
+    /// The process that this one waits for. The coordinator waits for the holder while requests are
+    /// queued.
+    fn awaited(&self) -> Option<NodeId> {
+        if self.me != self.coordinator {
+            self.waits().then_some(self.coordinator)
+        } else if self.queue.waiting.is_empty() {
+            None
+        } else {
+            self.queue.holder
+        }
+    }
+
     /// Sends a message to the coordinator, which may be this process.
     fn send_to_coordinator(&mut self, message: Message, fx: &mut Effects<'_, Self>) {
         if self.me == self.coordinator {
@@ -123,7 +137,7 @@ impl Process {
         }
     }
 
-    /// Processes a message as coordinator.
+    /// Processes a message as coordinator (rules 2 and 3).
     fn coordinate(&mut self, from: NodeId, message: Message, fx: &mut Effects<'_, Self>) {
         match message {
             Message::Request if self.queue.holder.is_none() => self.grant(from, fx),
@@ -212,9 +226,6 @@ impl Machine for Process {
             view.pairs("_queue", super::places(self.queue.holder.iter().chain(&self.queue.waiting)));
         }
 
-        view.waits_for(match self.me == self.coordinator {
-            true => self.queue.holder.filter(|_| !self.queue.waiting.is_empty()),
-            false => self.waits().then_some(self.coordinator),
-        });
+        view.waits_for(self.awaited());
     }
 }

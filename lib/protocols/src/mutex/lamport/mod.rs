@@ -104,9 +104,16 @@ pub struct Process {
     queue: BTreeSet<(u64, NodeId)>,
     /// The latest stamp received from each peer.
     heard: BTreeMap<NodeId, u64>,
-    /// The client that waits, and the stamp of its request.
-    waiting: Option<(RequestId, u64)>,
+    waiting: Option<Waiting>,
+    /// The stamp of its request while it is in the critical section.
     inside: Option<u64>,
+}
+
+/// The client that waits to enter, and the stamp of its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Waiting {
+    client: RequestId,
+    stamp: u64,
 }
 
 impl Process {
@@ -135,19 +142,23 @@ impl Process {
     }
 
     fn broadcast(&self, message: Message, fx: &mut Effects<'_, Self>) {
-        self.peers.iter().for_each(|peer| fx.send(*peer, message));
+        for peer in &self.peers {
+            fx.send(*peer, message);
+        }
     }
 
     fn command(&mut self, id: RequestId, command: Command, fx: &mut Effects<'_, Self>) {
         match command {
             Command::Enter if self.waiting.is_none() && self.inside.is_none() => {
+                // Rule 1.
                 self.clock += 1;
-                self.waiting = Some((id, self.clock));
+                self.waiting = Some(Waiting { client: id, stamp: self.clock });
                 self.queue.insert((self.clock, self.me));
                 self.broadcast(Message::Request(self.clock), fx);
                 self.enter_if_first(fx);
             }
             Command::Leave if self.inside.is_some() => {
+                // Rule 3.
                 let stamp = self.inside.take().expect("it is inside");
                 self.queue.remove(&(stamp, self.me));
                 self.clock += 1;
@@ -167,17 +178,19 @@ impl Process {
             fx.note("mutex.nonsense", 1);
             return;
         }
+
         *heard = stamp.max(*heard);
         self.clock = self.clock.max(stamp) + 1;
         match message {
             Message::Request(stamp) => {
-                // A process has one request at a time.
+                // Rule 2. A process has one request at a time.
                 self.queue.retain(|(_, owner)| *owner != from);
                 self.queue.insert((stamp, from));
                 self.clock += 1;
                 fx.send(from, Message::Acknowledge(self.clock));
             }
             Message::Acknowledge(_) => {}
+            // Rule 4.
             Message::Release(_) => self.queue.retain(|(_, owner)| *owner != from),
         }
         self.enter_if_first(fx);
@@ -185,12 +198,14 @@ impl Process {
 
     /// Enters if rule 5 allows it.
     fn enter_if_first(&mut self, fx: &mut Effects<'_, Self>) {
-        let Some((id, stamp)) = self.waiting else { return };
-        let first = self.queue.first() == Some(&(stamp, self.me));
-        if first && self.heard.values().all(|heard| *heard > stamp) {
-            (self.waiting, self.inside) = (None, Some(stamp));
+        let Some(Waiting { client, stamp }) = self.waiting else { return };
+        let is_first = self.queue.first() == Some(&(stamp, self.me));
+        let all_sent_later = self.heard.values().all(|heard| *heard > stamp);
+        if is_first && all_sent_later {
+            self.waiting = None;
+            self.inside = Some(stamp);
             fx.note("mutex.entered", 1);
-            fx.reply(id, Reply::Entered);
+            fx.reply(client, Reply::Entered);
         }
     }
 }
@@ -227,11 +242,10 @@ impl Machine for Process {
         view.show("clock", self.clock);
         view.pairs("queue", self.queue.iter().map(|(stamp, node)| (node, stamp)));
         view.pairs("heard", &self.heard);
-        view.pairs(
-            "_queue",
-            super::places(self.queue.iter().map(|(stamp, node)| alloc::format!("{node} at {stamp}"))),
-        );
-        if let Some((_, stamp)) = self.waiting {
+        let requests = self.queue.iter().map(|(stamp, node)| alloc::format!("{node} at {stamp}"));
+        view.pairs("_queue", super::places(requests));
+
+        if let Some(Waiting { stamp, .. }) = self.waiting {
             let ahead = self.queue.range(..(stamp, self.me)).map(|(_, node)| *node);
             let silent = self.heard.iter().filter(|(node, heard)| (**heard, **node) < (stamp, self.me));
             view.waits_for(ahead.chain(silent.map(|(node, _)| *node)));

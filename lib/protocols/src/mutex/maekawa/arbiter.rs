@@ -54,9 +54,11 @@ impl Arbiter {
             self.lock = Some(Lock { request, inquired: false });
             return Vec::from([(request.node, Body::Grant(request))]);
         };
+
         let former_first = self.queue.first().copied();
         let preceded = lock.request <= request || former_first.is_some_and(|first| first <= request);
         self.queue.insert(request);
+
         let mut answers = Vec::new();
         match self.handling {
             DeadlockHandling::None => {}
@@ -64,12 +66,17 @@ impl Arbiter {
                 self.sent_failed.insert(request);
                 answers.push((request.node, Body::Failed(request)));
             }
-            handling => {
-                if !core::mem::replace(&mut lock.inquired, true) {
+            DeadlockHandling::Full | DeadlockHandling::AsPublished => {
+                if !lock.inquired {
+                    lock.inquired = true;
                     answers.push((lock.request.node, Body::Inquire(lock.request)));
                 }
-                let overtaken = former_first.filter(|_| handling == DeadlockHandling::Full);
-                if let Some(former) = overtaken.filter(|former| self.sent_failed.insert(*former)) {
+                // Rule 6: the request that was first must learn that it is not next any more.
+                if self.handling == DeadlockHandling::Full
+                    && let Some(former) = former_first
+                    && !self.sent_failed.contains(&former)
+                {
+                    self.sent_failed.insert(former);
                     answers.push((former.node, Body::Failed(former)));
                 }
             }

@@ -59,10 +59,14 @@ impl Coterie {
         if processes == 1 {
             return Ok(Coterie { sets: Vec::from([BTreeSet::from([NodeId(1)])]) });
         }
-        (1..=ORDER_MAX)
-            .filter(|order| points(*order) >= processes)
-            .find_map(|order| Some(Self::shifts(&difference_set(order)?, points(order), processes)))
-            .ok_or(CoterieError::TooMany(processes))
+        for order in 1..=ORDER_MAX {
+            if points(order) >= processes
+                && let Some(line) = difference_set(order)
+            {
+                return Ok(Self::shifts(&line, points(order), processes));
+            }
+        }
+        Err(CoterieError::TooMany(processes))
     }
 
     /// The row and the column of each process in a grid: K = 2√N - 1 if N is a square number. The
@@ -78,12 +82,14 @@ impl Coterie {
         if processes > points(ORDER_MAX) {
             return Err(CoterieError::TooMany(processes));
         }
+
         let mut width = 1;
         while width * width < processes {
             width += 1;
         }
-        let alike = |a: u32, b: u32| a / width == b / width || a % width == b % width;
-        let set = |own: u32| (0..processes).filter(|other| alike(own, *other)).map(process).collect();
+        let share_row_or_column = |a: u32, b: u32| a / width == b / width || a % width == b % width;
+        let set =
+            |own: u32| (0..processes).filter(|other| share_row_or_column(own, *other)).map(process).collect();
         Ok(Coterie { sets: (0..processes).map(set).collect() })
     }
 
@@ -97,10 +103,10 @@ impl Coterie {
         if sets.is_empty() {
             return Err(CoterieError::Empty);
         }
-        let (coterie, known) =
-            (Coterie { sets }, |node: &NodeId, count: usize| node.0 >= 1 && node.0 <= count as u64);
+        let coterie = Coterie { sets };
+        let is_known = |node: &NodeId| (1..=coterie.sets.len() as u64).contains(&node.0);
         for (own, set) in coterie.iter() {
-            if let Some(stranger) = set.iter().find(|node| !known(node, coterie.sets.len())) {
+            if let Some(stranger) = set.iter().find(|node| !is_known(node)) {
                 return Err(CoterieError::Unknown { set: own, stranger: *stranger });
             }
             if !set.contains(&own) {
@@ -115,6 +121,7 @@ impl Coterie {
         Ok(coterie)
     }
 
+    /// Gives each process the line shifted by its index. Points beyond the processes wrap around.
     fn shifts(line: &[u32], points: u32, processes: u32) -> Self {
         let set = |own: u32| line.iter().map(|point| process((point + own) % points % processes)).collect();
         Coterie { sets: (0..processes).map(set).collect() }

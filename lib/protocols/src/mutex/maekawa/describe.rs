@@ -47,7 +47,8 @@ impl Describe for Maekawa {
             ("coterie", "plane") => *coterie = valid(Coterie::folded_plane(coterie.processes() as u32))?,
             ("coterie", "grid") => *coterie = valid(Coterie::grid(coterie.processes() as u32))?,
             ("sets", _) => {
-                *coterie = valid(Coterie::of(value.split(' ').map(parse).collect::<Result<_, _>>()?))?
+                let sets = value.split(' ').map(parse).collect::<Result<_, _>>()?;
+                *coterie = valid(Coterie::of(sets))?;
             }
             ("handling", "full") => config.handling = DeadlockHandling::Full,
             ("handling", "as-published") => config.handling = DeadlockHandling::AsPublished,
@@ -74,12 +75,14 @@ impl Describe for Maekawa {
             None => "idle".into(),
             Some(attempt) if attempt.inside => format!("INSIDE by {}", attempt.request),
             Some(Attempt { request, grants, failed, .. }) => {
-                let (grants, failed) = (shared::list(grants), shared::list(failed));
+                let grants = shared::list(grants);
+                let failed = shared::list(failed);
                 format!("waits by {request}, granted by {grants}, failed by {failed}")
             }
         };
         let lock = self.granted().map_or("free".into(), |request| format!("locked by {request}"));
-        let (set, queue) = (shared::list(self.request_set()), self.queue().collect::<Vec<_>>());
+        let set = shared::list(self.request_set());
+        let queue = self.queue().collect::<Vec<_>>();
         format!("set {set} | {attempt} | arbiter {lock}, queue [{}]", few(&queue, usize::MAX))
     }
 

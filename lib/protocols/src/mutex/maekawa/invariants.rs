@@ -1,13 +1,13 @@
 //! The invariants of all processes together, in one state or over a run.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use synod_machine::NodeId;
 
-use super::{DeadlockHandling, Maekawa, Request};
+use super::{Attempt, DeadlockHandling, Maekawa, Request};
 
 #[allow(deprecated)]
 pub use crate::released::the_overtaken_know;
@@ -40,30 +40,45 @@ pub fn no_deadlock(processes: &BTreeMap<NodeId, &Maekawa>) -> Result<(), String>
     if processes.values().any(|process| process.is_inside()) {
         return Ok(());
     }
-    let waits_for = |node: &NodeId| {
-        let attempt = processes.get(node)?.attempt()?;
-        let arbiter =
-            processes[node].request_set().iter().find(|arbiter| !attempt.grants.contains(arbiter))?;
-        Some((*arbiter, processes.get(arbiter)?.granted()?.node))
-    };
+
     let Some(first) = processes.keys().find(|node| processes[node].attempt().is_some()) else {
         return Ok(());
     };
-    let (mut node, mut path) = (*first, Vec::<(NodeId, NodeId, NodeId)>::new());
-    while let Some((arbiter, holder)) = waits_for(&node) {
-        if let Some(start) = path.iter().position(|(seen, ..)| *seen == node) {
+
+    let mut node = *first;
+    let mut path: Vec<Wait> = Vec::new();
+    while let Some(wait) = wait_of(node, processes) {
+        if let Some(start) = path.iter().position(|earlier| earlier.waiter == node) {
             let circle: Vec<String> = path[start..]
                 .iter()
-                .map(|(waiter, arbiter, holder)| format!("{waiter} for {arbiter}, which {holder} holds"))
+                .map(|Wait { waiter, arbiter, holder }| {
+                    format!("{waiter} for {arbiter}, which {holder} holds")
+                })
                 .collect();
             return Err(format!("expected a process to enter, found a circular wait: {}", circle.join("; ")));
         }
-        path.push((node, arbiter, holder));
-        node = holder;
+        node = wait.holder;
+        path.push(wait);
     }
     Err(format!(
         "expected a process to enter, but {node} waits although the critical section is free and no message is in flight"
     ))
+}
+
+/// A process that waits for an arbiter, whose permission the holder has.
+struct Wait {
+    waiter: NodeId,
+    arbiter: NodeId,
+    holder: NodeId,
+}
+
+/// The wait of a process for the first arbiter whose permission it lacks.
+fn wait_of(waiter: NodeId, processes: &BTreeMap<NodeId, &Maekawa>) -> Option<Wait> {
+    let process = processes.get(&waiter)?;
+    let attempt = process.attempt()?;
+    let arbiter = *process.request_set().difference(&attempt.grants).next()?;
+    let granted = processes.get(&arbiter)?.granted()?;
+    Some(Wait { waiter, arbiter, holder: granted.node })
 }
 
 /// Of the requests that wait at an arbiter, all but the first were sent FAILED (rule 6; Sanders
@@ -113,38 +128,48 @@ impl Fairness {
         if inside != self.inside
             && let Some(entered) = inside
         {
-            self.waiting.remove(&entered);
-            for (request, bypasses) in &mut self.waiting {
-                let count = bypasses.entry(entered.node).or_default();
-                *count += 1;
-                self.bypasses_most = self.bypasses_most.max(*count);
-                if *count > BYPASSES_MAX {
-                    return Err(format!(
-                        "expected at most {BYPASSES_MAX} entries of another before {request}, which all its arbiters know; \
-                         {} has entered {count} times",
-                        entered.node
-                    ));
-                }
-            }
+            self.count_bypasses(entered)?;
         }
         self.inside = inside;
-        let known = |request: Request, arbiter: &NodeId| {
-            processes
-                .get(arbiter)
-                .is_some_and(|process| process.granted() == Some(request) || process.arbiter.waits(request))
-        };
-        let wishes = processes.values().filter_map(|process| Some((process, process.attempt()?)));
-        let live: BTreeMap<Request, bool> = wishes
-            .filter(|(_, attempt)| !attempt.inside)
-            .map(|(process, attempt)| {
-                let everywhere = process.request_set().iter().all(|arbiter| known(attempt.request, arbiter));
-                (attempt.request, everywhere)
-            })
-            .collect();
-        self.waiting.retain(|request, _| live.contains_key(request));
-        for (request, _) in live.into_iter().filter(|(_, everywhere)| *everywhere) {
-            self.waiting.entry(request).or_default();
-        }
+        self.track_waiting(processes);
         Ok(())
+    }
+
+    /// Counts an entry against each request that still waits.
+    fn count_bypasses(&mut self, entered: Request) -> Result<(), String> {
+        self.waiting.remove(&entered);
+        for (request, bypasses) in &mut self.waiting {
+            let count = bypasses.entry(entered.node).or_default();
+            *count += 1;
+            self.bypasses_most = self.bypasses_most.max(*count);
+            if *count > BYPASSES_MAX {
+                return Err(format!(
+                    "expected at most {BYPASSES_MAX} entries of another before {request}, \
+                     which all its arbiters know; {} has entered {count} times",
+                    entered.node
+                ));
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Starts to count for the requests that all their arbiters know, and forgets those that no
+    /// longer wait.
+    fn track_waiting(&mut self, processes: &BTreeMap<NodeId, &Maekawa>) {
+        let mut still_waiting = BTreeSet::new();
+        for process in processes.values() {
+            let Some(&Attempt { request, inside: false, .. }) = process.attempt() else { continue };
+            still_waiting.insert(request);
+
+            let knows_request = |arbiter: &NodeId| {
+                let Some(process) = processes.get(arbiter) else { return false };
+                process.granted() == Some(request) || process.arbiter.waits(request)
+            };
+            if process.request_set().iter().all(knows_request) {
+                self.waiting.entry(request).or_default();
+            }
+        }
+        self.waiting.retain(|request, _| still_waiting.contains(request));
     }
 }

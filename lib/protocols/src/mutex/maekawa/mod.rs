@@ -266,7 +266,8 @@ impl Maekawa {
     fn send_to_request_set(&mut self, body: Body, fx: &mut Effects<'_, Self>) {
         // The process sends to itself last, so that its own arbiter answers after all have been
         // asked.
-        let (me, set) = (self.me, self.config.request_set.clone());
+        let me = self.me;
+        let set = self.config.request_set.clone();
         for member in set.iter().filter(|member| **member != me) {
             self.send(*member, body, fx);
         }
@@ -277,7 +278,8 @@ impl Maekawa {
 
     fn send(&mut self, to: NodeId, body: Body, fx: &mut Effects<'_, Self>) {
         if to == self.me && !self.config.own_by_network {
-            return self.receive(self.me, body, fx);
+            self.receive(self.me, body, fx);
+            return;
         }
         fx.send(to, Message { clock: self.clock, body });
     }
@@ -323,6 +325,7 @@ impl Maekawa {
             && self.config.request_set.contains(&arbiter)
     }
 
+    /// Notes a permission, and enters if it was the last one (rule 5).
     fn on_grant(&mut self, arbiter: NodeId, fx: &mut Effects<'_, Self>) {
         let Some(attempt) = &mut self.attempt else { return };
         attempt.grants.insert(arbiter);
@@ -330,6 +333,7 @@ impl Maekawa {
         if attempt.inside || attempt.grants != self.config.request_set {
             return;
         }
+
         attempt.inside = true;
         attempt.inquiries.clear();
         fx.note("mutex.entered", 1);
@@ -340,6 +344,7 @@ impl Maekawa {
         }
     }
 
+    /// It cannot enter yet, so it answers the INQUIREs that it had put off (rule 3).
     fn on_failed(&mut self, arbiter: NodeId, fx: &mut Effects<'_, Self>) {
         let Some(attempt) = &mut self.attempt else { return };
         attempt.failed.insert(arbiter);
@@ -357,10 +362,13 @@ impl Maekawa {
         }
         if !attempt.grants.contains(&arbiter) {
             // On FIFO channels an INQUIRE comes after its GRANT.
-            return fx.note("maekawa.inquired_before_grant", 1);
+            fx.note("maekawa.inquired_before_grant", 1);
+            return;
         }
-        attempt.inquiries.insert(arbiter);
-        if !attempt.failed.is_empty() {
+        if attempt.failed.is_empty() {
+            // It may still get all permissions, so it answers later.
+            attempt.inquiries.insert(arbiter);
+        } else {
             attempt.inquiries.remove(&arbiter);
             self.yield_grant(arbiter, fx);
         }
@@ -415,12 +423,17 @@ impl Machine for Maekawa {
         view.list("granted to", self.granted());
         view.list("queue", self.queue());
         view.show("clock", self.clock);
-        let has_granted = |node: &NodeId| self.attempt.as_ref().map(|attempt| attempt.grants.contains(node));
-        let mark = |node| has_granted(node).map_or("•", |has| if has { "✓" } else { "?" });
-        view.pairs(
-            "_set",
-            self.request_set().iter().map(|node| (alloc::format!("The arbiters/{node}"), mark(node))),
-        );
-        view.waits_for(self.request_set().iter().copied().filter(|node| has_granted(node) == Some(false)));
+
+        let mark = |arbiter: &NodeId| match &self.attempt {
+            None => "•",
+            Some(attempt) if attempt.grants.contains(arbiter) => "✓",
+            Some(_) => "?",
+        };
+        let arbiters = self.request_set().iter();
+        view.pairs("_set", arbiters.map(|node| (alloc::format!("The arbiters/{node}"), mark(node))));
+
+        let is_awaited =
+            |arbiter: &NodeId| self.attempt.as_ref().is_some_and(|attempt| !attempt.grants.contains(arbiter));
+        view.waits_for(self.request_set().iter().copied().filter(is_awaited));
     }
 }

@@ -34,7 +34,11 @@ pub fn difference_set(order: u32) -> Option<Vec<u32>> {
         // axioms, but gives the sets for three processes.
         return Some(vec![0, 1]);
     }
-    let (prime, exponent) = prime_power(order).filter(|_| order <= ORDER_MAX)?;
+    if order > ORDER_MAX {
+        return None;
+    }
+
+    let (prime, exponent) = prime_power(order)?;
     let field = Field::new(prime, 3 * exponent);
     let points = points(order);
     // The line through the points 1 = x⁰ and x = x¹. Besides x⁰ it contains all x + s with s in the
@@ -50,9 +54,11 @@ pub fn difference_set(order: u32) -> Option<Vec<u32>> {
 /// The prime and the exponent, if `number` is a prime power.
 fn prime_power(number: u32) -> Option<(u32, u32)> {
     let prime = (2..=number).find(|divisor| number.is_multiple_of(*divisor))?;
-    let (mut rest, mut exponent) = (number, 0);
+    let mut rest = number;
+    let mut exponent = 0;
     while rest.is_multiple_of(prime) {
-        (rest, exponent) = (rest / prime, exponent + 1);
+        rest /= prime;
+        exponent += 1;
     }
     (rest == 1).then_some((prime, exponent))
 }
@@ -87,13 +93,15 @@ impl Field {
 /// All powers of x modulo xᵈ - r, where `remainder` has the digits of r. `None` if they repeat too
 /// early, because then the polynomial is not primitive.
 fn powers_of_x(prime: u32, degree: u32, remainder: u32) -> Option<Vec<u32>> {
-    let (size, top) = (prime.pow(degree), prime.pow(degree - 1));
+    let size = prime.pow(degree);
+    let top = prime.pow(degree - 1);
     let mut powers = Vec::with_capacity(size as usize - 1);
     let mut power = 1;
     loop {
         powers.push(power);
         // Multiply by x: shift the digits, and replace the highest one by that many remainders.
-        let (overflow, shifted) = (power / top, power % top * prime);
+        let overflow = power / top;
+        let shifted = power % top * prime;
         power = add_multiple(prime, shifted, overflow, remainder);
         if power == 1 {
             return (powers.len() == size as usize - 1).then_some(powers);
@@ -105,11 +113,14 @@ fn powers_of_x(prime: u32, degree: u32, remainder: u32) -> Option<Vec<u32>> {
 }
 
 /// `a + factor · b`, digit by digit.
-fn add_multiple(prime: u32, a: u32, factor: u32, b: u32) -> u32 {
-    let (mut a, mut b, mut place, mut sum) = (a, b, 1, 0);
+fn add_multiple(prime: u32, mut a: u32, factor: u32, mut b: u32) -> u32 {
+    let mut place = 1;
+    let mut sum = 0;
     while a > 0 || b > 0 {
         sum += (a % prime + factor * (b % prime)) % prime * place;
-        (a, b, place) = (a / prime, b / prime, place.saturating_mul(prime));
+        a /= prime;
+        b /= prime;
+        place = place.saturating_mul(prime);
     }
     sum
 }

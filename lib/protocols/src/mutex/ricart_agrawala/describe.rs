@@ -69,7 +69,8 @@ impl Describe for Process {
             (None, Some(stamp)) => format!("waits with stamp {stamp}"),
             (None, None) => "idle".into(),
         };
-        let (permissions, deferred) = (shared::list(&self.permissions), shared::list(self.deferred.keys()));
+        let permissions = shared::list(&self.permissions);
+        let deferred = shared::list(self.deferred.keys());
         text += &format!(", permissions {permissions}, defers {deferred}");
         if !self.suspected.is_empty() {
             text += &format!(", suspects {}", shared::list(&self.suspected));
@@ -83,7 +84,10 @@ impl Describe for Process {
         seen: Observed<'_, Self>,
     ) -> Result<(), BrokenInvariant> {
         let Observed::Step(process) = seen else { return Ok(()) };
-        shared::check_order(last, node, process.inside().filter(|_| process.grants_in_order()))
+        if !process.grants_in_order() {
+            return Ok(());
+        }
+        shared::check_order(last, node, process.inside())
     }
 }
 

@@ -208,7 +208,7 @@ impl Process {
         }
     }
 
-    /// The same process if it has already seen the stamp `clock`.
+    /// Starts the process as if it had already seen the stamp `clock`.
     #[must_use]
     pub fn with_clock(mut self, clock: u64) -> Self {
         self.clock = clock;
@@ -260,7 +260,10 @@ impl Process {
 
     /// Sends a request to each process whose permission it needs (rule 1).
     fn request(&mut self, fx: &mut Effects<'_, Self>) {
-        let Some(stamp) = self.waiting().filter(|_| !self.is_silent) else { return };
+        if self.is_silent {
+            return;
+        }
+        let Some(stamp) = self.waiting() else { return };
         for peer in self.peers.iter().filter(|peer| self.lacks(**peer)) {
             fx.send(*peer, Message::Request(stamp));
         }
@@ -276,7 +279,9 @@ impl Process {
         if self.is_silent || self.peers.iter().any(|peer| self.lacks(*peer)) {
             return;
         }
-        if let Some(attempt) = self.attempt.as_mut().filter(|attempt| !attempt.is_inside) {
+        if let Some(attempt) = &mut self.attempt
+            && !attempt.is_inside
+        {
             attempt.is_inside = true;
             fx.note("mutex.entered", 1);
             fx.reply(attempt.client, Reply::Entered);
@@ -297,7 +302,8 @@ impl Process {
 
     fn receive(&mut self, from: NodeId, message: Message, fx: &mut Effects<'_, Self>) {
         if !self.peers.contains(&from) {
-            return fx.note("mutex.stranger", 1);
+            fx.note("mutex.stranger", 1);
+            return;
         }
         if self.is_silent {
             return;
@@ -320,12 +326,14 @@ impl Process {
         self.clock = self.clock.max(stamp);
         let precedes = |attempt: Attempt| {
             let is_earlier = (attempt.stamp, self.me) < (stamp, from);
-            attempt.is_inside || is_earlier != self.options.later_defers
+            let has_precedence = if self.options.later_defers { !is_earlier } else { is_earlier };
+            attempt.is_inside || has_precedence
         };
         if self.attempt.is_some_and(precedes) {
             self.deferred.insert(from, stamp);
             return;
         }
+
         fx.send(from, Message::Reply(stamp));
         // It had that process's permission, which it gives back with the reply, and still needs it.
         if self.permissions.remove(&from)
@@ -362,7 +370,9 @@ impl Process {
                 self.request(fx);
             }
             Timer::Heartbeat => {
-                self.peers.iter().for_each(|peer| fx.send(*peer, Message::Alive));
+                for peer in &self.peers {
+                    fx.send(*peer, Message::Alive);
+                }
                 fx.arm(Timer::Heartbeat, detector.interval..=detector.interval);
             }
             Timer::Suspect(peer) => {
@@ -419,16 +429,20 @@ impl Machine for Process {
             view.list("suspected", &self.suspected);
             view.flag("silent", self.is_silent);
         }
+
         let is_awaited = |peer: &NodeId| self.waiting().is_some() && self.lacks(*peer);
-        let mark = |peer: &NodeId| {
-            if is_awaited(peer) { Some("?") } else { self.permissions.contains(peer).then_some("✓") }
-        };
-        let permissions =
-            self.peers.iter().filter_map(|peer| Some((alloc::format!("permission of/{peer}"), mark(peer)?)));
-        view.pairs(
-            "_peers",
-            permissions.chain(self.deferred.keys().map(|peer| (alloc::format!("reply to/{peer}"), "•"))),
-        );
+        let mut marks = Vec::new();
+        for peer in &self.peers {
+            if is_awaited(peer) {
+                marks.push((alloc::format!("permission of/{peer}"), "?"));
+            } else if self.permissions.contains(peer) {
+                marks.push((alloc::format!("permission of/{peer}"), "✓"));
+            }
+        }
+        for peer in self.deferred.keys() {
+            marks.push((alloc::format!("reply to/{peer}"), "•"));
+        }
+        view.pairs("_peers", marks);
         view.waits_for(self.peers.iter().copied().filter(is_awaited));
     }
 }

@@ -50,12 +50,16 @@ impl Describe for Process {
     }
 
     fn summary(&self) -> String {
-        let state = match self {
-            _ if self.is_inside() => "INSIDE",
-            _ if self.is_silent() => "silent",
-            _ if self.inquires() => "inquires",
-            _ if self.waits() => "waits",
-            _ => "idle",
+        let state = if self.is_inside() {
+            "INSIDE"
+        } else if self.is_silent() {
+            "silent"
+        } else if self.inquires() {
+            "inquires"
+        } else if self.waits() {
+            "waits"
+        } else {
+            "idle"
         };
         let token = self.token().map(|token| format!(", has token {}", token.number)).unwrap_or_default();
         let known = if self.number().count == 0 { "no number".into() } else { self.number().to_string() };

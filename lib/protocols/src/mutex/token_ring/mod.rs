@@ -137,6 +137,21 @@ struct Inquiry {
     attempts: u32,
 }
 
+/// How far the tokens have come, compared by number first and then by hops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Progress {
+    number: Number,
+    /// The token's hops when it was here; 0 if it has not been.
+    hops: u64,
+}
+
+impl Progress {
+    /// A number whose token has not been here.
+    fn unseen(number: Number) -> Self {
+        Progress { number, hops: 0 }
+    }
+}
+
 /// A process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
@@ -146,9 +161,8 @@ pub struct Process {
     client: Option<RequestId>,
     is_inside: bool,
     token: Option<Token>,
-    /// The highest number known, and the hops of the token with that number when it was here; 0 if
-    /// it has not been. Only tokens beyond this are accepted.
-    known: (Number, u64),
+    /// Only tokens beyond this are accepted (rule 3).
+    known: Progress,
     inquiry: Option<Inquiry>,
     /// Whether it is silent after its start.
     is_silent: bool,
@@ -163,7 +177,7 @@ impl Process {
             client: None,
             is_inside: false,
             token: None,
-            known: (Number::default(), 0),
+            known: Progress::unseen(Number::default()),
             inquiry: None,
             is_silent: true,
         }
@@ -186,7 +200,7 @@ impl Process {
 
     /// The highest number of a token that it knows. It refuses those with lower ones.
     pub fn number(&self) -> Number {
-        self.known.0
+        self.known.number
     }
 
     /// Whether it is silent after its start.
@@ -213,17 +227,20 @@ impl Process {
     fn on_token(&mut self, mut token: Token, fx: &mut Effects<'_, Self>) {
         token.absent.retain(|node| self.config.ring.contains(node));
         let Token { number, hops, .. } = token;
-        if number.count > credible_max(self.known.0.count) || hops > credible_max(self.known.1) {
-            return fx.note("mutex.nonsense", 1);
+        if number.count > credible_max(self.known.number.count) || hops > credible_max(self.known.hops) {
+            fx.note("mutex.nonsense", 1);
+            return;
         }
-        if self.is_silent || (number, hops) <= self.known {
-            return fx.note("token_ring.refused", 1);
+        let is_outdated = Progress { number, hops } <= self.known;
+        if self.is_silent || is_outdated {
+            fx.note("token_ring.refused", 1);
+            return;
         }
         self.accept(token, fx);
     }
 
     fn accept(&mut self, token: Token, fx: &mut Effects<'_, Self>) {
-        self.known = (token.number, token.hops);
+        self.known = Progress { number: token.number, hops: token.hops };
         self.end_inquiry(fx);
         self.token = Some(token);
         self.await_token(fx);
@@ -245,11 +262,16 @@ impl Process {
 
     /// Passes the token to the next process that is not left out. If there is none, keeps it.
     fn pass(&mut self, fx: &mut Effects<'_, Self>) {
-        let Some(token) = self.token.as_ref().filter(|_| !self.is_inside) else { return };
-        if token.number < self.known.0 {
-            // An inquiry came while this process was inside, so the others refuse this token.
-            return self.inquire(fx);
+        if self.is_inside {
+            return;
         }
+        let Some(token) = &self.token else { return };
+        if token.number < self.known.number {
+            // An inquiry came while this process was inside, so the others refuse this token.
+            self.inquire(fx);
+            return;
+        }
+
         let index = self.config.ring.iter().position(|node| *node == self.me).unwrap_or(0);
         let (before, after) = self.config.ring.split_at(index);
         let is_next = |node: &&NodeId| **node != self.me && !token.absent.contains(*node);
@@ -263,14 +285,15 @@ impl Process {
     /// Asks all others for their consent to a new token (rule 4).
     fn inquire(&mut self, fx: &mut Effects<'_, Self>) {
         self.token = None;
-        let is_first = self.known.0.count == 0;
+        let is_first = self.known.number.count == 0;
         if self.config.regeneration == Regeneration::Never && !is_first {
             return;
         }
-        self.known = (Number { count: self.known.0.count + 1, by: self.me }, 0);
+        self.known = Progress::unseen(Number { count: self.known.number.count + 1, by: self.me });
         if self.config.regeneration == Regeneration::Unasked {
             let token = self.make_token(BTreeSet::new(), fx);
-            return self.accept(token, fx);
+            self.accept(token, fx);
+            return;
         }
         fx.note("token_ring.inquired", 1);
         self.inquiry = Some(Inquiry { consents: BTreeSet::new(), attempts: 0 });
@@ -283,9 +306,12 @@ impl Process {
         let missing: BTreeSet<NodeId> =
             self.others().filter(|other| !inquiry.consents.contains(other)).collect();
         if missing.is_empty() || inquiry.attempts >= self.config.attempts {
-            return self.regenerate(missing, fx);
+            self.regenerate(missing, fx);
+            return;
         }
-        missing.iter().for_each(|other| fx.send(*other, Message::Inquiry(self.known.0)));
+        for other in &missing {
+            fx.send(*other, Message::Inquiry(self.known.number));
+        }
         let round_trip = self.config.round_trip();
         fx.arm(Timer::Retry, round_trip..=round_trip);
         if let Some(inquiry) = &mut self.inquiry {
@@ -303,7 +329,7 @@ impl Process {
     /// alone it keeps it.
     fn regenerate(&mut self, absent: BTreeSet<NodeId>, fx: &mut Effects<'_, Self>) {
         let token = self.make_token(absent, fx);
-        self.known.1 = token.hops;
+        self.known.hops = token.hops;
         self.token = Some(token);
         self.end_inquiry(fx);
         self.await_token(fx);
@@ -315,23 +341,26 @@ impl Process {
 
     fn make_token(&self, absent: BTreeSet<NodeId>, fx: &mut Effects<'_, Self>) -> Token {
         fx.note("token_ring.regenerated", 1);
-        Token { number: self.known.0, hops: 1, absent }
+        Token { number: self.known.number, hops: 1, absent }
     }
 
     /// Answers an inquiry (rule 5).
     fn on_inquiry(&mut self, number: Number, from: NodeId, fx: &mut Effects<'_, Self>) {
-        if number.by != from || number.count > credible_max(self.known.0.count) {
-            return fx.note("mutex.nonsense", 1);
+        if number.by != from || number.count > credible_max(self.known.number.count) {
+            fx.note("mutex.nonsense", 1);
+            return;
         }
+
         // A token with that number has been here, or a higher one is known.
-        let is_outdated = (number, 0) < self.known;
-        self.known = self.known.max((number, 0));
+        let is_outdated = Progress::unseen(number) < self.known;
+        self.known = self.known.max(Progress::unseen(number));
         if is_outdated || self.is_inside {
             if !self.is_silent {
-                fx.send(from, Message::Refusal { number, known: self.known.0 });
+                fx.send(from, Message::Refusal { number, known: self.known.number });
             }
             return;
         }
+
         self.end_inquiry(fx);
         if self.token.take().is_some() {
             fx.disarm(Timer::Pass);
@@ -343,7 +372,9 @@ impl Process {
     }
 
     fn on_consent(&mut self, number: Number, from: NodeId, fx: &mut Effects<'_, Self>) {
-        if let Some(inquiry) = self.inquiry.as_mut().filter(|_| number == self.known.0) {
+        if number == self.known.number
+            && let Some(inquiry) = &mut self.inquiry
+        {
             inquiry.consents.insert(from);
             if inquiry.consents.len() + 1 == self.config.ring.len() {
                 self.ask(fx);
@@ -352,13 +383,13 @@ impl Process {
     }
 
     fn on_refusal(&mut self, number: Number, known: Number, fx: &mut Effects<'_, Self>) {
-        if self.inquiry.is_none() || number != self.known.0 {
+        if self.inquiry.is_none() || number != self.known.number {
             return;
         }
         self.end_inquiry(fx);
         self.await_token(fx);
-        if known.count <= credible_max(self.known.0.count) {
-            self.known = self.known.max((known, 0));
+        if known.count <= credible_max(self.known.number.count) {
+            self.known = self.known.max(Progress::unseen(known));
         }
     }
 
@@ -377,7 +408,8 @@ impl Process {
 
     fn receive(&mut self, from: NodeId, message: Message, fx: &mut Effects<'_, Self>) {
         if !self.others().any(|other| other == from) {
-            return fx.note("mutex.stranger", 1);
+            fx.note("mutex.stranger", 1);
+            return;
         }
         match message {
             Message::Token(token) => self.on_token(token, fx),
@@ -424,15 +456,18 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        let part = match (self.is_inside, self.waits(), self.is_silent) {
-            (true, ..) => "inside",
-            (_, true, _) => "waits",
-            (.., true) => "silent",
-            _ => "idle",
+        let part = if self.is_inside {
+            "inside"
+        } else if self.waits() {
+            "waits"
+        } else if self.is_silent {
+            "silent"
+        } else {
+            "idle"
         };
         view.text("part", part);
         view.list("token", &self.token);
-        view.show("number", self.known.0);
+        view.show("number", self.known.number);
         if let Some(inquiry) = &self.inquiry {
             view.list("consents", &inquiry.consents);
             view.waits_for(self.others().filter(|node| !inquiry.consents.contains(node)));

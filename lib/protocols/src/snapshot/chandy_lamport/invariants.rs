@@ -25,7 +25,9 @@ type Channel = (NodeId, NodeId);
 pub struct History<T> {
     execution: Execution,
     channels: BTreeMap<Channel, Vec<SentMessage<T>>>,
+    /// The event at which each node recorded its state.
     cuts: BTreeMap<SnapshotId, BTreeMap<NodeId, EventId>>,
+    /// How many markers were sent. More than one is a violation.
     markers: BTreeMap<(SnapshotId, Channel), u64>,
     is_fifo: bool,
 }
@@ -115,11 +117,13 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
         let empty = BTreeMap::new();
         let cut = self.cuts.get(&id).unwrap_or(&empty);
         if let Err(message) = self.execution.check_cut(cut) {
-            let (from, to) = (self.execution.node(message.send), self.execution.node(message.receive));
+            let from = self.execution.node(message.send);
+            let to = self.execution.node(message.receive);
             return Err(format!(
                 "consistent cut: in snapshot {id} a message of {from} was received before {to} recorded, but sent after {from} did"
             ));
         }
+
         for ((from, to), messages) in &self.channels {
             let expected = in_transit(messages, cut.get(from), cut.get(to));
             let part = state.parts.get(to);
@@ -142,11 +146,11 @@ impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
 /// Whether both have the same messages, in any order.
 fn are_same<T: PartialEq>(expected: &[&T], found: &[T]) -> bool {
     let mut left: Vec<&T> = expected.to_vec();
-    let is_expected = |message: &T| {
-        let index = left.iter().position(|other| *other == message);
-        index.map(|index| left.swap_remove(index)).is_some()
-    };
-    found.iter().all(is_expected) && left.is_empty()
+    for message in found {
+        let Some(index) = left.iter().position(|other| *other == message) else { return false };
+        left.swap_remove(index);
+    }
+    left.is_empty()
 }
 
 /// The messages that were sent before the sender recorded its state, and not received before the

@@ -179,6 +179,7 @@ impl<M: Recordable> ChandyLamport<M> {
         let newest = self.recorded.entry(id.collector).or_insert(0);
         *newest = id.sequence.max(*newest);
         fx.emit(Event::Recorded(id));
+
         for peer in &self.topology.outgoing {
             match self.held.get(peer) {
                 Some(ticket) => {
@@ -206,9 +207,20 @@ impl<M: Recordable> ChandyLamport<M> {
         self.finish(id, fx);
     }
 
+    /// Adds a message to the state of its channel, in each snapshot whose marker has not arrived on
+    /// that channel yet (marker-receiving rule).
+    fn record_in_transit(&mut self, from: NodeId, message: &M::Message) {
+        for recording in self.recordings.values_mut() {
+            if recording.open.contains(&from) {
+                recording.part.channels.entry(from).or_default().push(message.clone());
+            }
+        }
+    }
+
     /// Sends the part to the collector once a marker has arrived on every channel.
     fn finish(&mut self, id: SnapshotId, fx: &mut Effects<'_, Self>) {
-        if self.recordings.get(&id).is_none_or(|recording| !recording.open.is_empty()) {
+        let has_all_markers = self.recordings.get(&id).is_some_and(|recording| recording.open.is_empty());
+        if !has_all_markers {
             return;
         }
         let Some(Recording { part, .. }) = self.recordings.remove(&id) else { return };
@@ -230,6 +242,7 @@ impl<M: Recordable> ChandyLamport<M> {
             fx.note("snapshot.nonsense", 1);
             return;
         }
+
         // If other nodes began this snapshot, it has no collection yet.
         let empty = || Collection { parts: BTreeMap::new(), client: None };
         let collection = self.collections.entry(id).or_insert_with(empty);
@@ -237,6 +250,7 @@ impl<M: Recordable> ChandyLamport<M> {
         if collection.parts.len() < self.topology.members.len() {
             return;
         }
+
         let Some(Collection { parts, client }) = self.collections.remove(&id) else { return };
         let state = GlobalState { id, parts };
         if let Some(client) = client {
@@ -312,11 +326,7 @@ impl<M: Recordable> Machine for ChandyLamport<M> {
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
             Input::Receive { from, message: Message::Application(message) } => {
-                for recording in
-                    self.recordings.values_mut().filter(|recording| recording.open.contains(&from))
-                {
-                    recording.part.channels.entry(from).or_default().push(message.clone());
-                }
+                self.record_in_transit(from, &message);
                 self.step_application(cx, Input::Receive { from, message }, fx);
             }
             Input::Receive { from, message: Message::Marker(id) } => self.on_marker(from, id, fx),

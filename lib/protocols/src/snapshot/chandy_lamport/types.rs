@@ -79,7 +79,8 @@ impl<S, T> GlobalState<S, T> {
     /// The messages in transit: sender, receiver and message.
     pub fn in_transit(&self) -> impl Iterator<Item = (NodeId, NodeId, &T)> {
         self.parts.iter().flat_map(|(to, part)| {
-            part.channels.iter().flat_map(|(from, messages)| messages.iter().map(|m| (*from, *to, m)))
+            let channels = part.channels.iter();
+            channels.flat_map(|(from, messages)| messages.iter().map(|message| (*from, *to, message)))
         })
     }
 }

@@ -40,27 +40,43 @@ impl<S: Clone, T: Clone> Collection<S, T> {
 
     /// The next global state for which all processes have reported.
     pub(super) fn next(&mut self, me: NodeId, members: &BTreeSet<NodeId>) -> Option<GlobalState<S, T>> {
-        let wanted = self.complete + 1;
-        // Reports can overtake each other.
-        let covers = |(_, report): &(&u64, &Report<S, T>)| report.first <= wanted;
-        let report = |member| self.reports.get(member)?.first_key_value().filter(covers);
-        let lasts = members.iter().map(|member| report(member).map(|(last, _)| *last));
-        // If all have recorded the same state for several snapshots, the last stands for them.
-        let number = lasts.collect::<Option<BTreeSet<u64>>>()?.first().copied()?;
+        let number = self.next_number(members)?;
         self.complete = number;
-        let states = self.take_histories(number);
-        let parts = states.into_iter().map(|(to, state)| {
-            let to_it = self.in_transit.iter().filter(|((_, receiver), _)| *receiver == to);
-            let channels = to_it.map(|((from, _), messages)| (*from, messages.values().cloned().collect()));
-            (to, Part { state, channels: channels.collect() })
-        });
-        Some(GlobalState { id: SnapshotId { collector: me, sequence: number }, parts: parts.collect() })
+
+        let mut parts = BTreeMap::new();
+        for (member, state) in self.take_histories(number) {
+            parts.insert(member, Part { state, channels: self.channels_to(member) });
+        }
+        Some(GlobalState { id: SnapshotId { collector: me, sequence: number }, parts })
+    }
+
+    /// The number of the next snapshot, if every process has reported for it.
+    fn next_number(&self, members: &BTreeSet<NodeId>) -> Option<u64> {
+        let wanted = self.complete + 1;
+        let mut lasts = BTreeSet::new();
+        for member in members {
+            let (last, report) = self.reports.get(member)?.first_key_value()?;
+            // Reports can overtake each other.
+            if report.first > wanted {
+                return None;
+            }
+            lasts.insert(*last);
+        }
+        // If all have recorded the same state for several snapshots, the last stands for them.
+        lasts.first().copied()
+    }
+
+    /// The messages in transit to a process, by sender.
+    fn channels_to(&self, receiver: NodeId) -> BTreeMap<NodeId, Vec<T>> {
+        let incoming = self.in_transit.iter().filter(|((_, to), _)| *to == receiver);
+        incoming.map(|((from, _), messages)| (*from, messages.values().cloned().collect())).collect()
     }
 
     /// Applies the histories of the next reports to the channels: what was sent and not received is
     /// in transit. Returns the states.
     fn take_histories(&mut self, number: u64) -> BTreeMap<NodeId, S> {
-        let (mut states, mut received) = (BTreeMap::new(), Vec::new());
+        let mut states = BTreeMap::new();
+        let mut received = Vec::new();
         for (member, reports) in &mut self.reports {
             let Some(mut next) = reports.first_entry() else { continue };
             let report = next.get_mut();
@@ -68,14 +84,20 @@ impl<S: Clone, T: Clone> Collection<S, T> {
             for (to, messages) in core::mem::take(&mut report.sent) {
                 self.in_transit.entry((*member, to)).or_default().extend(messages);
             }
-            received.extend(core::mem::take(&mut report.received).into_iter().map(|of| (*member, of)));
+            for (from, numbers) in core::mem::take(&mut report.received) {
+                received.push(((from, *member), numbers));
+            }
             if *next.key() <= number {
                 next.remove();
             }
         }
-        for (to, (from, numbers)) in received {
-            if let Some(channel) = self.in_transit.get_mut(&(from, to)) {
-                numbers.iter().for_each(|number| drop(channel.remove(number)));
+
+        // A second loop, because the first may reach a message's receiver before its sender.
+        for (channel, numbers) in received {
+            if let Some(messages) = self.in_transit.get_mut(&channel) {
+                for number in numbers {
+                    messages.remove(&number);
+                }
             }
         }
         states

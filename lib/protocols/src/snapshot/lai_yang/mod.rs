@@ -95,8 +95,15 @@ pub struct LaiYang<M: Recordable> {
     history: History<M::Message>,
     /// The collector's state, which is empty at other processes.
     collection: Collection<M::State, M::Message>,
-    /// The clients that wait for a snapshot, by its number.
-    clients: Vec<(u64, RequestId)>,
+    /// At most [`COLLECTIONS_MAX`], and none except at the collector.
+    clients: Vec<Client>,
+}
+
+/// A client that waits until the snapshot with this number is complete.
+#[derive(Clone, Debug, Hash)]
+struct Client {
+    snapshot: u64,
+    request: RequestId,
 }
 
 /// The messages since the last report.
@@ -104,7 +111,9 @@ pub struct LaiYang<M: Recordable> {
 struct History<T> {
     /// How many messages were ever sent to each process.
     counts: BTreeMap<NodeId, u64>,
+    /// The messages to each process, with their numbers on the channel.
     sent: BTreeMap<NodeId, Vec<(u64, T)>>,
+    /// The numbers of the messages from each process.
     received: BTreeMap<NodeId, Vec<u64>>,
 }
 
@@ -112,7 +121,8 @@ impl<M: Recordable> LaiYang<M> {
     /// Wraps an application. All processes name the same collector.
     pub fn new(me: NodeId, topology: Topology, collector: NodeId, application: M) -> Self {
         let history = History { counts: BTreeMap::new(), sent: BTreeMap::new(), received: BTreeMap::new() };
-        let (collection, clients) = (Collection::new(), Vec::new());
+        let collection = Collection::new();
+        let clients = Vec::new();
         LaiYang { me, topology, collector, application, colour: 0, history, collection, clients }
     }
 
@@ -153,10 +163,14 @@ impl<M: Recordable> LaiYang<M> {
             received: core::mem::take(&mut self.history.received),
         };
         self.colour = colour;
+
         // The limit matters only if a peer sends a false colour.
         let sequences = report.first.max(colour.saturating_sub(COLLECTIONS_MAX as u64))..=colour;
-        sequences.for_each(|sequence| fx.emit(Event::Recorded(self.id(sequence))));
+        for sequence in sequences {
+            fx.emit(Event::Recorded(self.id(sequence)));
+        }
         fx.note("snapshot.history entries", report.entries() as u64);
+
         if self.collector == self.me {
             self.on_report(self.me, colour, report, fx);
         } else {
@@ -177,8 +191,8 @@ impl<M: Recordable> LaiYang<M> {
         }
         while let Some(state) = self.collection.next(self.me, &self.topology.members) {
             let complete = self.collection.complete();
-            for (_, client) in self.clients.extract_if(.., |(number, _)| *number <= complete) {
-                fx.reply(client, Reply::Snapshot(state.clone()));
+            for client in self.clients.extract_if(.., |client| client.snapshot <= complete) {
+                fx.reply(client.request, Reply::Snapshot(state.clone()));
             }
             fx.emit(Event::Completed(state));
         }
@@ -194,7 +208,7 @@ impl<M: Recordable> LaiYang<M> {
         match command {
             Command::Snapshot if self.clients.len() >= COLLECTIONS_MAX => fx.reply(id, Reply::Busy),
             Command::Snapshot if self.collector == self.me => {
-                self.clients.push((self.colour + 1, id));
+                self.clients.push(Client { snapshot: self.colour + 1, request: id });
                 self.begin(fx);
             }
             Command::Snapshot => {

@@ -167,7 +167,9 @@ impl<M: Recordable, P: StableProperty<M>> Detector<M, P> {
     }
 
     fn arm_snapshot(&self, fx: &mut Effects<'_, Self>) {
-        if let Some(period) = self.watch.period.filter(|_| self.watch.detected.is_none()) {
+        if self.watch.detected.is_none()
+            && let Some(period) = self.watch.period
+        {
             fx.arm(Timer::Snapshot, period..=period);
         }
     }
