@@ -6,7 +6,7 @@ use alloc::string::String;
 use synod_machine::*;
 
 use super::invariants::History;
-use super::{Arc, Coin, Command, Config, Event, Message, Process, Step};
+use super::{Arc, Coin, Command, Config, Decision, Event, Message, Process, Step};
 use crate::consensus::binary::describe;
 
 impl Describe for Process {
@@ -24,7 +24,10 @@ impl Describe for Process {
         let config = Arc::make_mut(config);
         match name {
             // Each process waits for at least one other, or it would go through rounds without end.
-            "faults" => config.faults = config.processes.len().saturating_sub(2).min(parse(value)?),
+            "faults" => {
+                let most = config.processes.len().saturating_sub(2);
+                config.faults = most.min(parse(value)?);
+            }
             "common-coin" => config.coin = Coin::Common { seed: parse(value)? },
             "bug" => config.flaws.set(value)?,
             _ => return Err(TextError::Unknown),
@@ -46,7 +49,7 @@ impl Describe for Process {
 
     fn summary(&self) -> String {
         match (self.decided, self.value) {
-            (Some((round, value)), _) => format!("has decided {value} in round {round}"),
+            (Some(Decision { round, value }), _) => format!("has decided {value} in round {round}"),
             (None, Some(value)) => format!("has {value}, waits for {:?}s of round {}", self.step, self.round),
             (None, None) => "has not begun".into(),
         }

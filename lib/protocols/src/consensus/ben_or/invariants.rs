@@ -15,8 +15,15 @@ pub struct History {
     consensus: invariants::History,
     /// The value that was proposed first in each round, and by whom.
     proposals: BTreeMap<u64, (NodeId, Bit)>,
-    /// The earliest round in which a value was decided.
-    decided: Option<(u64, NodeId, Bit)>,
+    /// The decision of the earliest round.
+    decided: Option<Decided>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Decided {
+    round: u64,
+    by: NodeId,
+    value: Bit,
 }
 
 impl History {
@@ -32,7 +39,8 @@ impl History {
 
     /// All proposals of a round name the same value, because each has a majority of all reports.
     fn one_proposal_a_round(&mut self, process: &Process) -> Result<(), BrokenInvariant> {
-        let (id, round) = (process.id(), process.round());
+        let id = process.id();
+        let round = process.round();
         let Some(value) = process.proposal() else { return Ok(()) };
         let (first, known) = *self.proposals.entry(round).or_insert((id, value));
         if known == value {
@@ -46,11 +54,12 @@ impl History {
     fn decisions_bind(&mut self, process: &Process) -> Result<(), BrokenInvariant> {
         let id = process.id();
         if let (Some(round), Some(value)) = (process.decided_in(), process.decision())
-            && self.decided.is_none_or(|(earliest, ..)| round < earliest)
+            && self.decided.is_none_or(|earliest| round < earliest.round)
         {
-            self.decided = Some((round, id, value));
+            self.decided = Some(Decided { round, by: id, value });
         }
-        let Some((round, first, decided)) = self.decided else { return Ok(()) };
+
+        let Some(Decided { round, by: first, value: decided }) = self.decided else { return Ok(()) };
         match process.value() {
             Some(value) if process.round() > round && value != decided => {
                 let now = process.round();

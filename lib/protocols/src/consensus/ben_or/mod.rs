@@ -127,10 +127,16 @@ pub struct Process {
     step: Step,
     /// The messages of the current step and of later ones, its own included.
     heard: BTreeMap<(u64, Step), BTreeMap<NodeId, Option<Bit>>>,
-    /// The value that it has decided, and the round.
-    decided: Option<(u64, Bit)>,
+    decided: Option<Decision>,
     /// The clients that wait for the decision.
     waiting: Vec<RequestId>,
+}
+
+/// The value that a process has decided, and the round in which it did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Decision {
+    round: u64,
+    value: Bit,
 }
 
 type Fx<'a> = Effects<'a, Process>;
@@ -181,17 +187,18 @@ impl Process {
 
     /// The value that it proposes at present.
     pub fn proposal(&self) -> Option<Bit> {
-        *self.heard.get(&(self.round, Step::Proposal))?.get(&self.me)?
+        let proposals = self.heard.get(&(self.round, Step::Proposal))?;
+        proposals.get(&self.me).copied().flatten()
     }
 
     /// The round in which it has decided.
     pub fn decided_in(&self) -> Option<u64> {
-        self.decided.map(|(round, _)| round)
+        self.decided.map(|decision| decision.round)
     }
 
     fn command(&mut self, id: RequestId, Command::Propose(value): Command, fx: &mut Fx<'_>) {
-        if let Some((_, decided)) = self.decided {
-            fx.reply(id, Reply::Decided(decided));
+        if let Some(decision) = self.decided {
+            fx.reply(id, Reply::Decided(decision.value));
             return;
         }
         if self.waiting.len() >= REQUESTS_MAX {
@@ -212,10 +219,13 @@ impl Process {
             fx.note("ben-or.nonsense", 1);
             return;
         }
-        if self.decided.is_some() || (round, step) < (self.round, self.step) {
+        let is_late = (round, step) < (self.round, self.step);
+        if self.decided.is_some() || is_late {
             return;
         }
-        self.heard.entry((round, step)).or_default().entry(from).or_insert(value);
+
+        let heard = self.heard.entry((round, step)).or_default();
+        heard.entry(from).or_insert(value);
         self.go_on(fx);
     }
 
@@ -232,8 +242,9 @@ impl Process {
     }
 
     fn send_all(&self, message: Message, fx: &mut Fx<'_>) {
-        let others = self.config.processes.iter().filter(|other| **other != self.me);
-        others.for_each(|other| fx.send(*other, message));
+        for other in self.config.processes.iter().filter(|other| **other != self.me) {
+            fx.send(*other, message);
+        }
     }
 
     /// Completes steps for as long as there are enough messages.
@@ -252,6 +263,7 @@ impl Process {
         }
     }
 
+    /// Ends step 1: proposes the value that more than half of all processes reported, or none.
     fn propose(&mut self, reports: &BTreeMap<NodeId, Option<Bit>>, fx: &mut Fx<'_>) {
         let all =
             if self.config.flaws.majority_of_heard { reports.len() } else { self.config.processes.len() };
@@ -259,13 +271,18 @@ impl Process {
         self.enter(Step::Proposal, majority, fx);
     }
 
+    /// Ends step 2: decides, or begins the next round with a proposed value or with a coin.
     fn end_round(&mut self, proposals: &BTreeMap<NodeId, Option<Bit>>, fx: &mut Fx<'_>) {
         let proposed = Bit::BOTH.into_iter().find(|value| count(proposals, *value) > 0);
         let enough = if self.config.flaws.decide_on_one { 0 } else { self.config.faults };
-        match proposed {
-            Some(value) if count(proposals, value) > enough => return self.decide(value, fx),
-            _ => self.round += 1,
+        if let Some(value) = proposed
+            && count(proposals, value) > enough
+        {
+            self.decide(value, fx);
+            return;
         }
+
+        self.round += 1;
         let value = proposed.unwrap_or_else(|| self.flip(fx));
         fx.note("ben-or.another round", 1);
         self.report(value, fx);
@@ -280,13 +297,14 @@ impl Process {
     }
 
     fn decide(&mut self, value: Bit, fx: &mut Fx<'_>) {
-        self.decided = Some((self.round, value));
+        self.decided = Some(Decision { round: self.round, value });
         self.value = Some(value);
         self.heard.clear();
         fx.emit(Event::Decided { value, round: self.round });
         for id in core::mem::take(&mut self.waiting) {
             fx.reply(id, Reply::Decided(value));
         }
+
         // Every process reports this value in the next round, so the others need not wait for it.
         for step in [Step::Report, Step::Proposal] {
             self.send_all(Message { round: self.round + 1, step, value: Some(value) }, fx);
@@ -309,7 +327,7 @@ impl BinaryProcess for Process {
     }
 
     fn decision(&self) -> Option<Bit> {
-        self.decided.map(|(_, value)| value)
+        self.decided.map(|decision| decision.value)
     }
 }
 
@@ -343,12 +361,15 @@ impl Machine for Process {
         let heard = self.heard.get(&(self.round, self.step));
         view.list("heard", heard.into_iter().flat_map(BTreeMap::keys));
         view.show("waiting", self.waiting.len());
+
         let own = heard.and_then(|heard| heard.get(&self.me));
-        let said = |value: &Option<Bit>| value.map_or("?".into(), |value| alloc::format!("{value}"));
-        view.pairs(
-            "_said",
-            own.map(|value| (alloc::format!("round {}/{:?}", self.round, self.step), said(value))),
-        );
+        let said = own.map(|value| {
+            let step = alloc::format!("round {}/{:?}", self.round, self.step);
+            let value = value.map_or("?".into(), |value| alloc::format!("{value}"));
+            (step, value)
+        });
+        view.pairs("_said", said);
+
         if self.input.is_some() && self.decided.is_none() {
             let is_silent = |node: &NodeId| heard.is_none_or(|heard| !heard.contains_key(node));
             view.waits_for(self.config.processes.iter().copied().filter(is_silent));

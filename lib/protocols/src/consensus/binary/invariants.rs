@@ -24,7 +24,10 @@ impl History {
     /// `agreement`: no two processes decide different values. `validity`: a value that is decided
     /// was the input of a process.
     pub fn observe(&mut self, process: &impl BinaryProcess) -> Result<(), BrokenInvariant> {
-        self.proposed.extend(process.input());
+        if let Some(input) = process.input() {
+            self.proposed.insert(input);
+        }
+
         let Some(value) = process.decision() else { return Ok(()) };
         let (first, known) = *self.decided.get_or_insert((process.id(), value));
         if known != value {

@@ -8,8 +8,16 @@ use synod_machine::NodeId;
 use crate::consensus::binary::Bit;
 use crate::words::few;
 
-/// The second message of each process: its input, and the senders of the hellos that it took.
-type Said = BTreeMap<NodeId, (Bit, BTreeSet<NodeId>)>;
+/// The content of a process's second message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Second {
+    pub input: Bit,
+    /// The senders of the hellos that it took: its parents in the graph.
+    pub heard: BTreeSet<NodeId>,
+}
+
+/// The second messages, by sender.
+pub(super) type Said = BTreeMap<NodeId, Second>;
 
 /// The processes that are all ancestors of each other, and have no further ancestors.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,14 +35,16 @@ impl Clique {
         if !known.iter().chain([&process]).all(|other| said.contains_key(other)) {
             return None;
         }
+
         // A process is in the clique if each of its ancestors also descends from it.
         let is_member = |process: &NodeId| {
             let above = ancestors(*process, said);
             above.iter().all(|ancestor| ancestors(*ancestor, said).contains(process))
         };
         let members: BTreeSet<NodeId> = known.into_iter().chain([process]).filter(is_member).collect();
-        let (decision, _) = said.get(members.first()?)?;
-        Some(Clique { members, decision: *decision })
+        let first = members.first()?;
+        let decision = said.get(first)?.input;
+        Some(Clique { members, decision })
     }
 }
 
@@ -54,8 +64,13 @@ fn ancestors(process: NodeId, said: &Said) -> BTreeSet<NodeId> {
     let mut found = BTreeSet::new();
     let mut next = alloc::vec![process];
     while let Some(process) = next.pop() {
-        let heard = said.get(&process).into_iter().flat_map(|(_, heard)| heard);
-        next.extend(heard.copied().filter(|other| found.insert(*other)));
+        let Some(second) = said.get(&process) else { continue };
+        for parent in &second.heard {
+            let is_new = found.insert(*parent);
+            if is_new {
+                next.push(*parent);
+            }
+        }
     }
     found
 }

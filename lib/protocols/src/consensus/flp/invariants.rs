@@ -20,7 +20,9 @@ impl History {
     /// The first property that does not hold, as a sentence: those of consensus, or that all find
     /// the same initial clique (section 4 of the paper).
     pub fn observe(&mut self, process: &Process) -> Result<(), BrokenInvariant> {
-        if let Some(found) = process.decision().and_then(|_| process.clique()) {
+        if process.decision().is_some()
+            && let Some(found) = process.clique()
+        {
             let first = self.clique.get_or_insert_with(|| found.clone());
             if first.members != found.members {
                 let sentence =

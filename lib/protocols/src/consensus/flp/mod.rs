@@ -78,6 +78,7 @@ pub mod invariants;
 mod message;
 
 pub use clique::Clique;
+use clique::{Said, Second};
 pub use message::Message;
 
 /// This file, for programs that print the text above.
@@ -91,8 +92,8 @@ pub struct Process {
     input: Option<Bit>,
     /// The first L - 1 others whose hello arrived.
     heard: BTreeSet<NodeId>,
-    /// The second message of each process: its input, and the senders of the hellos that it took.
-    said: BTreeMap<NodeId, (Bit, BTreeSet<NodeId>)>,
+    /// The second messages so far, its own included.
+    said: Said,
     decision: Option<Bit>,
     /// The clients that wait for the decision.
     waiting: Vec<RequestId>,
@@ -122,14 +123,36 @@ impl Process {
         clique::unknown_ancestors(self.me, &self.said)
     }
 
+    /// The processes whose hello or second message would let it go on.
+    fn awaited_in_this_stage(&self) -> BTreeSet<NodeId> {
+        if self.decision.is_some() {
+            return BTreeSet::new();
+        }
+        let waits_for_hellos = self.input.is_some() && !self.said.contains_key(&self.me);
+        if !waits_for_hellos {
+            return self.awaits();
+        }
+        let is_silent = |node: &NodeId| *node != self.me && !self.heard.contains(node);
+        self.processes.iter().copied().filter(is_silent).collect()
+    }
+
+    fn known_input(&self, node: NodeId) -> Option<Bit> {
+        match self.said.get(&node) {
+            Some(second) => Some(second.input),
+            None if node == self.me => self.input,
+            None => None,
+        }
+    }
+
     /// The number of hellos that each process takes: L - 1.
     fn hears(&self) -> usize {
         majority(self.processes.len()) - 1
     }
 
     fn broadcast(&self, message: &Message, fx: &mut Effects<'_, Self>) {
-        let others = self.processes.iter().filter(|other| **other != self.me);
-        others.for_each(|other| fx.send(*other, message.clone()));
+        for other in self.processes.iter().filter(|other| **other != self.me) {
+            fx.send(*other, message.clone());
+        }
     }
 
     fn command(&mut self, id: RequestId, Command::Propose(value): Command, fx: &mut Effects<'_, Self>) {
@@ -160,7 +183,7 @@ impl Process {
             }
             Message::Hello => {}
             Message::Heard { input, others } => {
-                self.said.entry(from).or_insert((input, others));
+                self.said.entry(from).or_insert(Second { input, heard: others });
             }
         }
         self.go_on(fx);
@@ -177,12 +200,15 @@ impl Process {
         has_heard && from != self.me && self.processes.contains(&from)
     }
 
+    /// Sends the second message once it has enough hellos (rule 2), and decides once it knows the
+    /// initial clique (rule 3).
     fn go_on(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(input) = self.input else { return };
         if !self.said.contains_key(&self.me) && self.heard.len() == self.hears() {
-            self.said.insert(self.me, (input, self.heard.clone()));
+            self.said.insert(self.me, Second { input, heard: self.heard.clone() });
             self.broadcast(&Message::Heard { input, others: self.heard.clone() }, fx);
         }
+
         if self.decision.is_some() {
             return;
         }
@@ -236,30 +262,18 @@ impl Machine for Process {
         view.list("decided", self.decision);
         view.list("input", self.input);
         view.list("heard", &self.heard);
-        view.pairs("said", self.said.iter().map(|(node, (input, _))| (node, input)));
-        let mut awaited = self.awaits();
-        if self.input.is_some() && !self.said.contains_key(&self.me) {
-            awaited = self
-                .processes
-                .iter()
-                .copied()
-                .filter(|node| *node != self.me && !self.heard.contains(node))
-                .collect();
+        view.pairs("said", self.said.iter().map(|(node, second)| (node, second.input)));
+
+        let awaited = self.awaited_in_this_stage();
+        let mut inputs = Vec::new();
+        for node in &self.processes {
+            let label = alloc::format!("the input of/{node}");
+            if let Some(input) = self.known_input(*node) {
+                inputs.push((label, alloc::format!("{input}")));
+            } else if awaited.contains(node) {
+                inputs.push((label, "?".into()));
+            }
         }
-        awaited.retain(|_| self.decision.is_none());
-        let known = |node: &NodeId| match self
-            .said
-            .get(node)
-            .map(|said| said.0)
-            .or(self.input.filter(|_| *node == self.me))
-        {
-            Some(input) => Some(alloc::format!("{input}")),
-            None => awaited.contains(node).then(|| "?".into()),
-        };
-        let inputs = self
-            .processes
-            .iter()
-            .filter_map(|node| Some((alloc::format!("the input of/{node}"), known(node)?)));
         view.pairs("_knows", inputs);
         view.waits_for(awaited);
     }

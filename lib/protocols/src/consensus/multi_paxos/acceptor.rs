@@ -24,6 +24,14 @@ struct Unsynced {
     slots: Option<(Slot, Slot)>,
 }
 
+/// A message of this node's acceptor to its own proposer.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct OwnMessage {
+    /// The write that must be durable first, if there is one.
+    after: Option<Ticket>,
+    message: Message,
+}
+
 impl Disk {
     fn newest(&self) -> Option<Ticket> {
         self.unsynced.back().map(|write| write.ticket)
@@ -52,7 +60,8 @@ impl MultiPaxos {
         let after = self.log.chosen();
         let slots = match &write {
             Write::Votes { first, values, .. } => Some((*first, last_slot(*first, values))),
-            _ => (after > before).then(|| (before.next(), after)),
+            _ if after > before => Some((before.next(), after)),
+            _ => None,
         };
         let ticket = fx.write(write);
         self.disk.unsynced.push_back(Unsynced { ticket, promised: self.log.promised(), slots });
@@ -62,9 +71,9 @@ impl MultiPaxos {
     /// Sends a message once everything that was written so far is durable. A message of this node
     /// to itself waits as long.
     pub(super) fn send_when_durable(&mut self, to: NodeId, message: Message, fx: &mut Fx) {
-        let after = self.disk.newest().filter(|_| !self.config.flaws.answer_before_durable);
+        let after = if self.config.flaws.answer_before_durable { None } else { self.disk.newest() };
         if to == self.me {
-            self.own.push_back((after, message));
+            self.own.push_back(OwnMessage { after, message });
             return;
         }
         match after {
@@ -75,8 +84,9 @@ impl MultiPaxos {
 
     /// Delivers this node's messages to itself that no longer wait for the disk.
     pub(super) fn deliver_own(&mut self, cx: &Context<'_>, durable: Option<Ticket>, fx: &mut Fx) {
-        while let Some((_, message)) = self.own.pop_front_if(|(after, _)| *after <= durable) {
-            self.receive(cx, self.me, message, fx);
+        // `None` is less than any ticket, so a message that waits for no write is ready.
+        while let Some(own) = self.own.pop_front_if(|own| own.after <= durable) {
+            self.receive(cx, self.me, own.message, fx);
         }
     }
 
@@ -87,6 +97,7 @@ impl MultiPaxos {
             self.refuse_ballot(ballot, fx);
             return;
         }
+
         if ballot > self.log.promised() {
             if self.trusts_other_leader(cx, candidate) {
                 fx.note("multi_paxos.promise_withheld", 1);
@@ -94,6 +105,7 @@ impl MultiPaxos {
                 self.on_ask(cx, candidate, after, fx);
                 return;
             }
+
             self.step_down(fx);
             if self.leader != Some(candidate) {
                 self.follow(None, fx);
@@ -127,27 +139,44 @@ impl MultiPaxos {
             self.refuse_ballot(ballot, fx);
             return;
         }
+
         self.hear_leader(cx, ballot, fx);
         self.learn_votes(ballot, chosen, fx);
-        if self.log.chosen() < chosen
-            && (self.log.votes().len() >= LAGGING_VOTES_MAX
-                || self.log.vote_bytes() + weight(&values) > LAGGING_BYTES_MAX)
-        {
+        let is_lagging = self.log.chosen() < chosen;
+        if is_lagging && !self.has_room_for(&values) {
             // The proposal counts as lost. There is room again when this node has caught up.
-            return fx.note("multi_paxos.too_far_ahead", 1);
+            fx.note("multi_paxos.too_far_ahead", 1);
+            return;
         }
+
         let last = last_slot(first, &values);
-        // A repeated request may contain values that were accepted before. Each is written once.
-        let (chosen, votes) = (self.log.chosen(), self.log.votes());
+        self.write_new_votes(ballot, first, values, fx);
+        self.send_when_durable(ballot.proposer, Message::Accepted { ballot, first, last }, fx);
+    }
+
+    /// Whether a node that lags may keep votes for these values too.
+    fn has_room_for(&self, values: &[Value]) -> bool {
+        self.log.votes().len() < LAGGING_VOTES_MAX
+            && self.log.vote_bytes() + weight(values) <= LAGGING_BYTES_MAX
+    }
+
+    /// Writes the votes for values in consecutive slots. A repeated request may contain values that
+    /// were accepted before. Each is written once.
+    fn write_new_votes(&mut self, ballot: Ballot, first: Slot, values: Vec<Value>, fx: &mut Fx) {
+        let chosen = self.log.chosen();
+        let votes = self.log.votes();
         let is_known =
             |slot: Slot| slot <= chosen || votes.get(&slot).is_some_and(|vote| vote.ballot == ballot);
+        let last = last_slot(first, &values);
         let slots = (first.0..=last.0).map(Slot).zip(values);
         let fresh: Vec<(Slot, Value)> = slots.filter(|(slot, _)| !is_known(*slot)).collect();
+
+        // One write for each run of consecutive slots.
         for run in fresh.chunk_by(|(slot, _), (next, _)| slot.next() == *next) {
+            let (first, _) = run[0];
             let values = run.iter().map(|(_, value)| value.clone()).collect();
-            self.persist(Write::Votes { ballot, first: run[0].0, values, chosen }, fx);
+            self.persist(Write::Votes { ballot, first, values, chosen }, fx);
         }
-        self.send_when_durable(ballot.proposer, Message::Accepted { ballot, first, last }, fx);
     }
 
     /// This need not wait for the disk: a refusal promises nothing.

@@ -52,7 +52,8 @@ impl MultiPaxos {
             return;
         }
         let silent = cx.now.since(self.heard);
-        let (least, most) = (self.config.election_least, self.config.election_most);
+        let least = self.config.election_least;
+        let most = self.config.election_most;
         if self.leader.is_some() && silent < least {
             // Proposals do not reset the timer, as heartbeats do.
             fx.arm(Timer::Election, least - silent..=most - silent);
@@ -81,6 +82,7 @@ impl MultiPaxos {
             leadership: None,
         }));
         self.arm_election(fx);
+
         // After this write the ballot cannot be used again, and all requests wait for it.
         self.persist(Write::Promise(ballot), fx);
         let after = self.log.chosen();
@@ -90,6 +92,7 @@ impl MultiPaxos {
         }
     }
 
+    /// Collects a promise, and keeps the highest vote of each slot that has no proposal yet.
     pub(super) fn on_promise(
         &mut self,
         cx: &Context<'_>,
@@ -100,17 +103,20 @@ impl MultiPaxos {
         fx: &mut Fx,
     ) {
         let known = self.log.chosen();
-        let Some(proposer) = self.proposer.as_mut().filter(|proposer| proposer.ballot == ballot) else {
+        let Some(proposer) = &mut self.proposer else { return };
+        if proposer.ballot != ballot {
             return;
-        };
+        }
+
         let next = proposer.leadership.as_ref().map_or(known.next(), |leadership| leadership.next);
         proposer.promises.entry(from).or_insert(chosen);
         for (slot, vote) in votes.into_iter().filter(|(slot, _)| *slot >= next) {
-            match proposer.reported.get(&slot) {
-                Some(higher) if higher.ballot >= vote.ballot => {}
-                _ => drop(proposer.reported.insert(slot, vote)),
+            let is_highest = proposer.reported.get(&slot).is_none_or(|other| other.ballot < vote.ballot);
+            if is_highest {
+                proposer.reported.insert(slot, vote);
             }
         }
+
         if proposer.leadership.is_some() {
             // New members have promised, or one that was slow.
             self.propose_waiting(cx, fx);
@@ -124,16 +130,19 @@ impl MultiPaxos {
 
     /// Leads if phase 1 is complete for the next slot.
     pub(super) fn lead_if_possible(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (next, is_member) = (self.log.chosen().next(), self.is_member());
+        let next = self.log.chosen().next();
+        let is_member = self.is_member();
         let Some(proposer) = &mut self.proposer else { return };
         if !is_member || proposer.leadership.is_some() || !proposer.may_propose(next, self.log.members()) {
             return;
         }
+
         proposer.reported = proposer.reported.split_off(&next);
         if self.config.flaws.ignore_votes {
             proposer.reported.clear();
         }
         proposer.leadership = Some(Leadership::new(next));
+
         fx.note("multi_paxos.leader", 1);
         fx.disarm(Timer::Election);
         self.follow(Some(self.me), fx);
@@ -159,6 +168,7 @@ impl MultiPaxos {
         fx.note("multi_paxos.step_down", 1);
         fx.disarm(Timer::Heartbeat);
         self.follow(None, fx);
+
         let (proposed, waiting) = leadership.into_requests();
         for id in proposed {
             Self::refuse(id, Refusal::Unknown, fx);

@@ -18,7 +18,7 @@ use crate::BrokenInvariant;
 #[derive(Clone, Debug, Default)]
 pub struct History {
     nodes: BTreeMap<NodeId, Disk>,
-    /// The value that each ballot has proposed in each slot.
+    /// The digest of the value that each ballot has proposed in each slot.
     proposed: BTreeMap<(Slot, Ballot), u64>,
     /// The last slot that some node knows to be chosen.
     chosen: Slot,
@@ -28,10 +28,18 @@ pub struct History {
 #[derive(Clone, Debug, Default)]
 struct Disk {
     promised: Ballot,
-    /// Votes and chosen values after `all`, with the ballot of a vote.
-    slots: BTreeMap<Slot, (Ballot, u64)>,
+    /// The votes and the chosen values after the node's snapshot.
+    slots: BTreeMap<Slot, Held>,
     /// The node has all chosen values up to here, durably.
     all: Slot,
+}
+
+/// A value on a disk.
+#[derive(Clone, Copy, Debug)]
+struct Held {
+    /// The default ballot for a value that is known to be chosen.
+    ballot: Ballot,
+    digest: u64,
 }
 
 impl History {
@@ -53,7 +61,8 @@ impl History {
     /// P1a: an acceptor never withdraws a durable promise.
     fn promises_kept(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let disk = self.nodes.entry(node.id()).or_default();
-        let (old, new) = (disk.promised, node.durable_promise());
+        let old = disk.promised;
+        let new = node.durable_promise();
         if new < old {
             let sentence = format!("{} had promised {old}, and now has only {new}", node.id());
             return Err(BrokenInvariant::new("P1a", sentence));
@@ -66,12 +75,14 @@ impl History {
     /// ballot proposes one value in a slot.
     fn votes_kept(&mut self, node: &MultiPaxos) -> Result<(), BrokenInvariant> {
         let disk = self.nodes.entry(node.id()).or_default();
-        let (id, log) = (node.id(), node.log());
+        let id = node.id();
+        let log = node.log();
         // A restart may forget that votes are chosen, but not the votes.
         disk.all = disk.all.min(log.chosen()).max(log.snapshot().slot);
         while disk.slots.first_key_value().is_some_and(|(slot, _)| *slot <= log.snapshot().slot) {
             disk.slots.pop_first();
         }
+
         for (slot, vote) in log.votes() {
             let value = digest(&vote.value);
             let first = *self.proposed.entry((*slot, vote.ballot)).or_insert(value);
@@ -80,18 +91,21 @@ impl History {
                 return Err(BrokenInvariant::new("one value a ballot", sentence));
             }
             if node.is_durable(*slot) {
-                let (old, _) = disk.slots.insert(*slot, (vote.ballot, value)).unwrap_or_default();
+                let before = disk.slots.insert(*slot, Held { ballot: vote.ballot, digest: value });
+                let old = before.map_or(Ballot::default(), |held| held.ballot);
                 if old > vote.ballot {
                     let sentence = format!("{id} had a vote of {old} in slot {slot}, and now {vote:?}");
                     return Err(BrokenInvariant::new("votes kept", sentence));
                 }
             }
         }
+
         while disk.all < log.chosen() && node.is_durable(disk.all.next()) {
             disk.all = disk.all.next();
             let value = log.value(disk.all).map_or(0, digest);
-            disk.slots.insert(disk.all, (Ballot::default(), value));
+            disk.slots.insert(disk.all, Held { ballot: Ballot::default(), digest: value });
         }
+
         let is_lost = |slot: &&Slot| **slot > log.chosen() && !log.votes().contains_key(slot);
         match disk.slots.keys().rev().take_while(|slot| **slot > disk.all).find(is_lost) {
             Some(slot) => Err(BrokenInvariant::new(
@@ -114,10 +128,12 @@ impl History {
             };
             let has = |node: NodeId| {
                 let disk = self.nodes.get(&node);
-                disk.and_then(|disk| disk.slots.get(&slot)).is_some_and(|(_, held)| *held == digest(value))
+                let held = disk.and_then(|disk| disk.slots.get(&slot));
+                held.is_some_and(|held| held.digest == digest(value))
             };
             if !log.members().decide(slot, has) {
-                let (id, members) = (node.id(), log.members().at(slot));
+                let id = node.id();
+                let members = log.members().at(slot);
                 let sentence = format!(
                     "{id} reports {value:?} in slot {slot}, which no majority of {members:?} has on disk"
                 );

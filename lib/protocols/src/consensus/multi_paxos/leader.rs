@@ -12,7 +12,9 @@ use synod_machine::{Context, Mono, NodeId, RequestId};
 use super::acceptor::last_slot;
 use super::read::Rounds;
 use super::weight::{BATCH_BYTES_MAX, OPEN_BYTES_MAX, fitting, weight};
-use super::{Config, Fx, Memberships, Message, MultiPaxos, Refusal, Reply, Slot, Timer, Value, Vote, Write};
+use super::{
+    Ballot, Config, Fx, Memberships, Message, MultiPaxos, Refusal, Reply, Slot, Timer, Value, Vote, Write,
+};
 use crate::pacer::Pacer;
 
 /// The state that only a leader has.
@@ -24,6 +26,7 @@ pub(super) struct Leadership {
     pub recovered: Slot,
     /// The proposals that are not chosen. They fill the slots from the chosen prefix to `next`.
     open: BTreeMap<Slot, Proposal>,
+    /// The sum of the bytes of the open proposals.
     open_bytes: usize,
     repetitions: Pacer,
     /// The values that wait for a slot.
@@ -36,6 +39,7 @@ struct Proposal {
     accepted_by: BTreeSet<NodeId>,
     sent: Mono,
     bytes: usize,
+    /// The clients that are answered when it is chosen.
     requests: Vec<RequestId>,
 }
 
@@ -71,10 +75,13 @@ impl Leadership {
             self.recovered = self.next;
             return Some((vote.value, Vec::new()));
         }
+
         // Nothing is chosen here. So no leader was ahead of this slot by the window or more, and
         // votes that say so are invalid.
-        drop(reported.split_off(&Slot(self.next.0.saturating_add(config.window))));
+        let beyond_window = Slot(self.next.0.saturating_add(config.window));
+        reported.retain(|slot, _| *slot < beyond_window);
         if !reported.is_empty() {
+            // A gap before a reported value.
             self.recovered = self.next;
             return Some((Value::Noop, Vec::new()));
         }
@@ -94,20 +101,22 @@ impl Leadership {
         let mut requests = Vec::from([id]);
         let mut bytes = weight([&first]);
         let Value::Commands(mut batch) = first else { return Some((first, requests)) };
+
         while batch.len() < most
-            && let Some((id, Value::Commands(more))) = self.waiting.pop_front_if(|(_, value)| {
-                bytes += weight([&*value]);
-                matches!(value, Value::Commands(_)) && bytes <= BATCH_BYTES_MAX
-            })
+            && let Some((_, value @ Value::Commands(_))) = self.waiting.front()
         {
-            batch.extend(more);
-            requests.push(id);
+            bytes += weight([value]);
+            if bytes > BATCH_BYTES_MAX {
+                break;
+            }
+            if let Some((id, Value::Commands(more))) = self.waiting.pop_front() {
+                batch.extend(more);
+                requests.push(id);
+            }
         }
         Some((Value::Commands(batch), requests))
     }
-}
 
-impl Leadership {
     /// Whether the oldest open slot lacks the vote of a node.
     pub(super) fn awaits(&self, node: NodeId) -> bool {
         self.open.values().next().is_some_and(|open| !open.accepted_by.contains(&node))
@@ -132,11 +141,13 @@ impl MultiPaxos {
 
     /// Phase 2a for all that may be proposed, in as few messages as possible.
     pub(super) fn propose_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (chosen, members) = (self.log.chosen(), self.log.members());
+        let chosen = self.log.chosen();
+        let members = self.log.members();
         let Some(proposer) = &mut self.proposer else { return };
         let Some(mut leadership) = proposer.leadership.take() else { return };
         let ballot = proposer.ballot;
-        let mut first = leadership.next;
+
+        let first = leadership.next;
         let mut values = Vec::new();
         while leadership.next.0 <= chosen.0.saturating_add(self.config.window)
             && proposer.may_propose(leadership.next, members)
@@ -151,8 +162,22 @@ impl MultiPaxos {
             values.push(value);
         }
         proposer.leadership = Some(leadership);
-        while !values.is_empty() {
-            let values: Vec<Value> = values.drain(..fitting(&values).count()).collect();
+
+        self.send_proposals(ballot, first, values, chosen, fx);
+    }
+
+    /// Sends values for the slots from `first` on to all members, and accepts them here.
+    fn send_proposals(
+        &mut self,
+        ballot: Ballot,
+        mut first: Slot,
+        mut unsent: Vec<Value>,
+        chosen: Slot,
+        fx: &mut Fx,
+    ) {
+        while !unsent.is_empty() {
+            let count = fitting(&unsent).count();
+            let values: Vec<Value> = unsent.drain(..count).collect();
             for peer in self.peers() {
                 fx.send(peer, Message::Accept { ballot, first, values: values.clone(), chosen });
             }
@@ -166,14 +191,24 @@ impl MultiPaxos {
 
     /// Sends each member again the proposals that it has not accepted for too long.
     pub(super) fn propose_again(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (peers, retry, chosen) = (self.peers(), self.config.retry, self.log.chosen());
+        let peers = self.peers();
+        let retry = self.config.retry;
+        let chosen = self.log.chosen();
         let Some(proposer) = &mut self.proposer else { return };
         let ballot = proposer.ballot;
         let Some(leadership) = &mut proposer.leadership else { return };
-        let is_old = |proposal: &&mut Proposal| cx.now.since(proposal.sent) >= retry;
-        if leadership.open.values_mut().filter(is_old).map(|proposal| proposal.sent = cx.now).count() == 0 {
+
+        let mut is_any_old = false;
+        for proposal in leadership.open.values_mut() {
+            if cx.now.since(proposal.sent) >= retry {
+                proposal.sent = cx.now;
+                is_any_old = true;
+            }
+        }
+        if !is_any_old {
             return;
         }
+
         for peer in peers {
             let missing = leadership.open.iter().find(|(_, proposal)| !proposal.accepted_by.contains(&peer));
             let Some((first, _)) = missing else { continue };
@@ -187,8 +222,15 @@ impl MultiPaxos {
         }
     }
 
-    pub(super) fn on_accepted(&mut self, cx: &Context<'_>, from: NodeId, slots: (Slot, Slot), fx: &mut Fx) {
-        let (first, last) = slots;
+    /// Counts an acceptor's votes for the slots from `first` to `last`.
+    pub(super) fn on_accepted(
+        &mut self,
+        cx: &Context<'_>,
+        from: NodeId,
+        first: Slot,
+        last: Slot,
+        fx: &mut Fx,
+    ) {
         let Some(leadership) = self.leadership_mut() else { return };
         for (slot, proposal) in &mut leadership.open {
             if first <= *slot && *slot <= last {
@@ -200,10 +242,12 @@ impl MultiPaxos {
 
     /// A value is chosen once a majority has accepted it, and reported when all before it are.
     fn choose_accepted(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (known, members) = (self.log.chosen(), self.log.members());
+        let known = self.log.chosen();
+        let members = self.log.members();
         let newest = members.newest();
         let Some(proposer) = &mut self.proposer else { return };
         let Some(leadership) = &mut proposer.leadership else { return };
+
         let mut last = known;
         let mut answers = Vec::new();
         while let Some(entry) = leadership.open.first_entry()
@@ -217,10 +261,12 @@ impl MultiPaxos {
         if last == known {
             return;
         }
+
         self.choose_votes(last, fx);
         for (id, slot) in answers {
             fx.reply(id, Reply::Chosen(slot));
         }
+
         self.dismiss_members(known, fx);
         if !self.is_member() {
             fx.note("multi_paxos.removed", 1);
@@ -239,12 +285,16 @@ impl MultiPaxos {
     /// Sends the last chosen slot to the members that were removed after slot `before`. Once they
     /// have learned it, they do not stand for election.
     fn dismiss_members(&self, before: Slot, fx: &mut Fx) {
-        let (chosen, members) = (self.log.chosen(), self.log.members());
-        if members.newest() <= before.next() || members.newest() > chosen.next() {
+        let chosen = self.log.chosen();
+        let members = self.log.members();
+        let has_just_changed = before.next() < members.newest() && members.newest() <= chosen.next();
+        if !has_just_changed {
             return;
         }
         let Some(ballot) = self.ballot() else { return };
-        for node in members.from(before.next()).difference(&members.from(chosen.next())) {
+        let former = members.from(before.next());
+        let current = members.from(chosen.next());
+        for node in former.difference(&current) {
             if *node != self.me {
                 fx.send(*node, Message::Heartbeat { ballot, round: 0, chosen });
             }
@@ -254,7 +304,8 @@ impl MultiPaxos {
     /// Phase 1 with the members that choose later slots, unless a majority of them has promised.
     pub(super) fn prepare_new_members(&self, fx: &mut Fx) {
         let Some(proposer) = &self.proposer else { return };
-        let (after, members) = (self.log.chosen(), self.log.members());
+        let after = self.log.chosen();
+        let members = self.log.members();
         let slots = members.sets.keys().map(|first| *first.max(&after.next()));
         for slot in slots.filter(|slot| !proposer.may_propose(*slot, members)) {
             for node in members.at(slot).iter().filter(|node| !proposer.has_promise(**node)) {

@@ -38,7 +38,9 @@ impl MultiPaxos {
     /// The leader of `ballot` reports that all slots up to `chosen` are chosen.
     pub(super) fn learn_votes(&mut self, ballot: Ballot, chosen: Slot, fx: &mut Fx) {
         let mut last = self.log.chosen();
-        while last < chosen && self.log.votes().get(&last.next()).is_some_and(|vote| vote.ballot == ballot) {
+        let has_its_proposal =
+            |slot: Slot| self.log.votes().get(&slot).is_some_and(|vote| vote.ballot == ballot);
+        while last < chosen && has_its_proposal(last.next()) {
             last = last.next();
         }
         self.choose_votes(last, fx);
@@ -59,6 +61,7 @@ impl MultiPaxos {
         }
     }
 
+    /// Sends the chosen values after a slot, or the snapshot if it has replaced them.
     pub(super) fn on_ask(&mut self, cx: &Context<'_>, from: NodeId, after: Slot, fx: &mut Fx) {
         let chosen = self.log.chosen();
         if after >= chosen {
@@ -71,6 +74,7 @@ impl MultiPaxos {
             }
             return;
         }
+
         let first = after.next();
         let values = || fitting(self.log.values_from(first).take(self.config.catch_up_max));
         if self.answers.admits(from, after.0, weight(values()), cx.now) {
@@ -93,6 +97,7 @@ impl MultiPaxos {
         if self.leads() || first > next || known >= values.len() {
             return;
         }
+
         fx.note("multi_paxos.caught_up", (values.len() - known) as u64);
         self.persist(Write::Chosen { first: next, values: values.split_off(known) }, fx);
         self.report_from(next, fx);

@@ -47,7 +47,9 @@ pub enum Write {
 pub struct Log {
     promised: Ballot,
     snapshot: Snapshot,
+    /// The chosen values of the slots after the snapshot, without a gap.
     values: VecDeque<Value>,
+    /// Only in slots after the last chosen one.
     votes: BTreeMap<Slot, Vote>,
     members: Memberships,
 }
@@ -120,14 +122,17 @@ impl Log {
                 self.choose_votes(*chosen);
                 self.promised = self.promised.max(*ballot);
                 let known = self.chosen();
-                let slots = (first.0..).map(Slot).zip(values).filter(|(slot, _)| *slot > known);
-                self.votes.extend(
-                    slots.map(|(slot, value)| (slot, Vote { ballot: *ballot, value: value.clone() })),
-                );
+                for (slot, value) in (first.0..).map(Slot).zip(values) {
+                    if slot > known {
+                        self.votes.insert(slot, Vote { ballot: *ballot, value: value.clone() });
+                    }
+                }
             }
             Write::Chosen { first, values } => {
                 self.choose_votes(Slot(first.0.saturating_sub(1)));
-                values.iter().for_each(|value| self.choose(value.clone()));
+                for value in values {
+                    self.choose(value.clone());
+                }
             }
             Write::Checkpoint(log) => *self = Log::clone(log),
         }

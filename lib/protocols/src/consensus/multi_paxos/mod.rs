@@ -126,7 +126,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_machine::{
-    Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, RequestId, Sentence, Ticket, View,
+    Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, RequestId, Sentence, View,
 };
 
 pub use super::paxos::Ballot;
@@ -135,7 +135,7 @@ pub use crate::config_error::ConfigError;
 use crate::credible::credible_max;
 use crate::pacer::Pacer;
 use crate::pictures;
-use acceptor::{Disk, last_slot};
+use acceptor::{Disk, OwnMessage, last_slot};
 pub use config::Config;
 #[doc(hidden)]
 pub use config::Flaws;
@@ -155,9 +155,8 @@ pub struct MultiPaxos {
     config: Config,
     log: Log,
     disk: Disk,
-    /// The messages of this node's acceptor to its own proposer, each with the write that must be
-    /// durable first.
-    own: VecDeque<(Option<Ticket>, Message)>,
+    own: VecDeque<OwnMessage>,
+    /// Present while this node is a candidate or leads.
     proposer: Option<Box<Proposer>>,
     leader: Option<NodeId>,
     /// The time of that leader's last message.
@@ -255,7 +254,9 @@ impl MultiPaxos {
     }
 
     fn start(&mut self, saved: Vec<Write>, fx: &mut Fx) {
-        saved.iter().for_each(|write| self.log.apply(write));
+        for write in &saved {
+            self.log.apply(write);
+        }
         self.disk.promised = self.log.promised();
         self.seen = self.log.promised();
         let snapshot = self.log.snapshot();
@@ -287,7 +288,7 @@ impl MultiPaxos {
             // These answer an earlier ballot, which is over.
             Message::Accepted { ballot, .. } | Message::Alive { ballot, .. }
                 if self.ballot() != Some(ballot) => {}
-            Message::Accepted { first, last, .. } => self.on_accepted(cx, from, (first, last), fx),
+            Message::Accepted { first, last, .. } => self.on_accepted(cx, from, first, last, fx),
             Message::Refused { ballot, promised } => self.on_refused(ballot, promised, fx),
             Message::Heartbeat { ballot, round, chosen } => self.on_heartbeat(cx, ballot, round, chosen, fx),
             Message::Alive { round, .. } => self.on_alive(cx, from, round, fx),
@@ -330,6 +331,7 @@ impl MultiPaxos {
         else {
             return true;
         };
+
         let most = credible_max(self.seen.round);
         if named.round > most {
             self.seen = Ballot { round: most, ..self.seen };
@@ -337,6 +339,25 @@ impl MultiPaxos {
         }
         self.seen = self.seen.max(*named);
         true
+    }
+
+    /// Shows the last chosen values and the first votes, for the picture of the log.
+    fn show_slots(&self, view: &mut View) {
+        /// The most values of each kind that a picture gets.
+        const SHOWN_MAX: u64 = 6;
+
+        let last = self.log.chosen().0;
+        let first = last.saturating_sub(SHOWN_MAX - 1).max(1);
+        let mut slots = Vec::new();
+        for slot in first..=last {
+            if let Some(value) = self.log.value(Slot(slot)) {
+                slots.push((alloc::format!("slot/{slot}"), alloc::format!("{value:?}")));
+            }
+        }
+        for (slot, vote) in self.log.votes().iter().take(SHOWN_MAX as usize) {
+            slots.push((alloc::format!("slot/{}", slot.0), alloc::format!("{:?}?", vote.value)));
+        }
+        view.pairs("_slots", slots);
     }
 
     fn command(&mut self, cx: &Context<'_>, id: RequestId, command: Command, fx: &mut Fx) {
@@ -389,9 +410,6 @@ impl Machine for MultiPaxos {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The most chosen values that a picture gets.
-        const SHOWN_MAX: u64 = 6;
-
         view.list("leader", self.leader);
         view.list("ballot", self.ballot());
         view.text("promised", self.log.promised());
@@ -403,12 +421,8 @@ impl Machine for MultiPaxos {
         if let Some(leadership) = self.leadership() {
             view.show("next", leadership.next);
         }
-        let newest = self.log.chosen().0.saturating_sub(SHOWN_MAX - 1).max(1)..=self.log.chosen().0;
-        let chosen =
-            newest.filter_map(|slot| Some((slot, alloc::format!("{:?}", self.log.value(Slot(slot))?))));
-        let open = self.log.votes().iter().map(|(slot, vote)| (slot.0, alloc::format!("{:?}?", vote.value)));
-        let slots = chosen.chain(open.take(SHOWN_MAX as usize));
-        view.pairs("_slots", slots.map(|(slot, value)| (alloc::format!("slot/{slot}"), value)));
+        self.show_slots(view);
+
         if let Some(proposer) = &self.proposer {
             let has_answered = |node: &NodeId| match &proposer.leadership {
                 Some(leadership) => !leadership.awaits(*node),

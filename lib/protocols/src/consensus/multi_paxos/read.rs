@@ -17,29 +17,44 @@ use super::{Fx, Message, MultiPaxos, Refusal, Reply};
 pub(super) struct Rounds {
     /// The newest round; the first is 1.
     round: u64,
-    /// The newest round that each member has answered, and when the answer came. Before the first
-    /// answer, the time is that of the first heartbeat.
-    answers: BTreeMap<NodeId, (u64, Mono)>,
-    /// Reads, each with the round that it waits for.
-    reads: VecDeque<(RequestId, u64)>,
+    answers: BTreeMap<NodeId, Answer>,
+    /// Oldest first.
+    reads: VecDeque<Read>,
+}
+
+/// A member's answers to heartbeats.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Answer {
+    /// The newest round that it has answered; 0 if none.
+    round: u64,
+    /// When its last answer came. Before the first one, the time of the first heartbeat.
+    at: Mono,
+}
+
+/// A read that waits until a majority has answered this round.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Read {
+    id: RequestId,
+    round: u64,
 }
 
 impl Rounds {
     pub fn into_reads(self) -> impl Iterator<Item = RequestId> {
-        self.reads.into_iter().map(|(id, _)| id)
+        self.reads.into_iter().map(|read| read.id)
     }
 }
 
 impl MultiPaxos {
     pub(super) fn start_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (chosen, peers) = (self.log.chosen(), self.peers());
+        let chosen = self.log.chosen();
+        let peers = self.peers();
         let Some(proposer) = &mut self.proposer else { return };
         let ballot = proposer.ballot;
         let Some(leadership) = &mut proposer.leadership else { return };
         leadership.rounds.round += 1;
         let round = leadership.rounds.round;
         for peer in peers {
-            leadership.rounds.answers.entry(peer).or_insert((0, cx.now));
+            leadership.rounds.answers.entry(peer).or_insert(Answer { round: 0, at: cx.now });
             fx.send(peer, Message::Heartbeat { ballot, round, chosen });
         }
     }
@@ -48,8 +63,9 @@ impl MultiPaxos {
         let Some(leadership) = self.leadership_mut() else { return };
         let rounds = &mut leadership.rounds;
         if round <= rounds.round {
-            let answer = rounds.answers.entry(from).or_insert((round, cx.now));
-            *answer = (answer.0.max(round), cx.now);
+            let answer = rounds.answers.entry(from).or_insert(Answer { round, at: cx.now });
+            answer.round = answer.round.max(round);
+            answer.at = cx.now;
             self.serve_reads(cx, fx);
         }
     }
@@ -60,7 +76,7 @@ impl MultiPaxos {
         // A new member has not been sent a heartbeat yet.
         let is_heard = |node| {
             let answer = rounds.answers.get(&node);
-            answer.is_none_or(|(_, at)| cx.now.since(*at) < self.config.election_least)
+            answer.is_none_or(|answer| cx.now.since(answer.at) < self.config.election_least)
         };
         self.log.members().decide(self.log.chosen().next(), is_heard)
     }
@@ -76,9 +92,10 @@ impl MultiPaxos {
             Self::refuse(id, Refusal::Overloaded, fx);
             return;
         }
+
         // During a round for other reads, this one waits for the next.
         let begins = rounds.reads.is_empty();
-        rounds.reads.push_back((id, rounds.round + 1));
+        rounds.reads.push_back(Read { id, round: rounds.round + 1 });
         if begins {
             self.start_round(cx, fx);
         }
@@ -87,21 +104,27 @@ impl MultiPaxos {
 
     /// Answers the reads whose round a majority has answered.
     pub(super) fn serve_reads(&mut self, cx: &Context<'_>, fx: &mut Fx) {
-        let (me, chosen, members) = (self.me, self.log.chosen(), self.log.members());
+        let me = self.me;
+        let chosen = self.log.chosen();
+        let members = self.log.members();
         let next = chosen.next();
         let Some(proposer) = &mut self.proposer else { return };
         // An earlier leader may have used the next slot.
         let is_free = proposer.may_propose(next, members) && !proposer.reported.contains_key(&next);
         let Some(leadership) = &mut proposer.leadership else { return };
         let is_current = is_free && leadership.recovered <= chosen;
+
         let Rounds { round, answers, reads, .. } = &mut leadership.rounds;
-        let has_answered = |node, round| node == me || answers.get(&node).is_some_and(|(to, _)| *to >= round);
+        let has_answered =
+            |node, round| node == me || answers.get(&node).is_some_and(|answer| answer.round >= round);
         let is_confirmed = |round| is_current && members.decide(next, |node| has_answered(node, round));
         let is_flawed = self.config.flaws.read_without_quorum;
-        while let Some((id, _)) = reads.pop_front_if(|(_, round)| is_flawed || is_confirmed(*round)) {
-            fx.reply(id, Reply::ReadAt(chosen));
+        while let Some(read) = reads.pop_front_if(|read| is_flawed || is_confirmed(read.round)) {
+            fx.reply(read.id, Reply::ReadAt(chosen));
         }
-        if reads.front().is_some_and(|(_, awaited)| *awaited > *round) {
+
+        let needs_new_round = reads.front().is_some_and(|read| read.round > *round);
+        if needs_new_round {
             self.start_round(cx, fx);
         }
     }

@@ -40,7 +40,8 @@ impl ReplicatedLog for MultiPaxos {
         match event {
             Event::Chosen { first, values } => {
                 let entry = |(slot, value)| Entry { slot: Slot(slot), ballot: 0, value };
-                Some(Report::Chosen((first.0..).zip(values.iter().cloned()).map(entry).collect()))
+                let numbered = (first.0..).zip(values.iter().cloned());
+                Some(Report::Chosen(numbered.map(entry).collect()))
             }
             Event::Restored(snapshot) => Some(Report::Restored(snapshot.slot)),
             Event::Leader(_) => None,

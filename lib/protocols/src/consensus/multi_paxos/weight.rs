@@ -15,14 +15,19 @@ pub(super) const LAGGING_BYTES_MAX: usize = 4 << 20;
 /// The most bytes of the state and the values in a checkpoint. The rest is room for the members.
 pub(super) const CHECKPOINT_BYTES_MAX: usize = (8 << 20) - (64 << 10);
 
+/// What the estimate allows for a command's length, for a member, and for the rest of a value.
+const LENGTH_BYTES: usize = 5;
+const MEMBER_BYTES: usize = 10;
+const HEADER_BYTES: usize = 40;
+
 /// At least the encoded length of these values, each with a slot and a ballot.
 pub(super) fn weight<'a>(values: impl IntoIterator<Item = &'a Value>) -> usize {
     let content = |value: &Value| match value {
         Value::Noop => 0,
-        Value::Commands(commands) => commands.iter().map(|command| 5 + command.len()).sum(),
-        Value::Members(members) => 10 * members.len(),
+        Value::Commands(commands) => commands.iter().map(|command| LENGTH_BYTES + command.len()).sum(),
+        Value::Members(members) => MEMBER_BYTES * members.len(),
     };
-    values.into_iter().map(|value| 40 + content(value)).sum()
+    values.into_iter().map(|value| HEADER_BYTES + content(value)).sum()
 }
 
 /// The first values that fit into one message, and at least one.

@@ -13,7 +13,22 @@ pub(super) struct Acceptor<V> {
     /// The durable state.
     pub durable: Pledge<V>,
     /// States that are written but not yet durable.
-    pub(super) unsynced: VecDeque<(Ticket, Pledge<V>)>,
+    pub(super) unsynced: VecDeque<Unsynced<V>>,
+}
+
+/// A state that is durable once its write is.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Unsynced<V> {
+    pub ticket: Ticket,
+    pub pledge: Pledge<V>,
+}
+
+/// An answer of a node's acceptor to its own proposer or learner.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct LocalAnswer<V> {
+    /// The write that must be durable first, if there is one.
+    pub after: Option<Ticket>,
+    pub message: Message<V>,
 }
 
 impl<V> Default for Acceptor<V> {
@@ -30,13 +45,13 @@ impl<V: Value> Acceptor<V> {
 
     /// The newest write that is not durable.
     pub fn newest_unsynced(&self) -> Option<Ticket> {
-        self.unsynced.back().map(|(ticket, _)| *ticket)
+        self.unsynced.back().map(|write| write.ticket)
     }
 
     /// Records that writes up to `ticket` are durable.
     pub fn confirm(&mut self, ticket: Ticket) {
-        while let Some((_, pledge)) = self.unsynced.pop_front_if(|(first, _)| *first <= ticket) {
-            self.durable = pledge;
+        while let Some(write) = self.unsynced.pop_front_if(|write| write.ticket <= ticket) {
+            self.durable = write.pledge;
         }
     }
 
@@ -44,7 +59,7 @@ impl<V: Value> Acceptor<V> {
     pub fn persist(&mut self, pledge: Pledge<V>, fx: &mut Fx<V>) -> Ticket {
         self.pledge = pledge.clone();
         let ticket = fx.write(Write::Pledged(pledge.clone()));
-        self.unsynced.push_back((ticket, pledge));
+        self.unsynced.push_back(Unsynced { ticket, pledge });
         // The newest write replaces all older ones, so the log stays one record long.
         fx.forget(ticket);
         ticket
@@ -76,15 +91,17 @@ impl<V: Value> Paxos<V> {
     /// quorum of phase 1, it promises the ballot by accepting.
     pub(super) fn on_accept(&mut self, proposal: Proposal<V>, fx: &mut Fx<V>) {
         let Pledge { promised, accepted } = &self.acceptor.pledge;
-        let (promised, proposer) = (*promised, proposal.ballot.proposer);
+        let promised = *promised;
+        let proposer = proposal.ballot.proposer;
         if proposal.ballot < promised && !self.config.flaws.accept_below_promise {
             self.reject(proposer, proposal.ballot, fx);
             return;
         }
-        if accepted.as_ref() != Some(&proposal) {
-            if accepted.as_ref().is_some_and(|old| old.ballot == proposal.ballot)
-                && !self.config.flaws.reuse_ballot
-            {
+
+        let is_repeated = accepted.as_ref() == Some(&proposal);
+        if !is_repeated {
+            let is_ballot_used = accepted.as_ref().is_some_and(|old| old.ballot == proposal.ballot);
+            if is_ballot_used && !self.config.flaws.reuse_ballot {
                 // Two values under one ballot: the proposer violates the protocol.
                 fx.note("paxos.nonsense", 1);
                 return;
@@ -117,7 +134,7 @@ impl<V: Value> Paxos<V> {
     fn reject(&mut self, to: NodeId, ballot: Ballot, fx: &mut Fx<V>) {
         let message = Message::Rejected { ballot, promised: self.acceptor.pledge.promised };
         if to == self.me {
-            self.local.push_back((None, message));
+            self.local.push_back(LocalAnswer { after: None, message });
         } else {
             fx.send(to, message);
         }

@@ -1,5 +1,7 @@
 //! The cost of one decision with a single proposer, if no message is lost and no node is down.
 
+use synod_machine::NodeId;
+
 use super::{Announce, Config};
 
 /// Messages until every learner knows the outcome. A node sends no messages to itself.
@@ -10,11 +12,11 @@ pub fn messages(config: &Config) -> u64 {
     let Some(proposer) = config.proposers.first() else { return 0 };
     let acceptors = config.acceptors.iter().filter(|node| *node != proposer).count() as u64;
     let others = config.learners.iter().filter(|node| *node != proposer);
+    let votes_to =
+        |learner: &NodeId| config.acceptors.iter().filter(|acceptor| *acceptor != learner).count() as u64;
     let telling = match config.announce {
         Announce::ByProposer => others.count() as u64,
-        Announce::ByAcceptors => others
-            .map(|learner| config.acceptors.iter().filter(|acceptor| *acceptor != learner).count() as u64)
-            .sum(),
+        Announce::ByAcceptors => others.map(votes_to).sum(),
     };
     4 * acceptors + telling
 }

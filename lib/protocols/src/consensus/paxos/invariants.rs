@@ -102,7 +102,9 @@ impl<V: Value> History<V> {
     /// for P1a).
     fn pledges_kept(&mut self, paxos: &Paxos<V>) -> Result<(), BrokenInvariant> {
         let past = self.acceptors.entry(paxos.id()).or_default();
-        let (node, old, new) = (paxos.id(), &past.durable, paxos.durable_pledge());
+        let node = paxos.id();
+        let old = &past.durable;
+        let new = paxos.durable_pledge();
         let ballot = |pledge: &Pledge<V>| pledge.accepted.as_ref().map(|proposal| proposal.ballot);
         if new.promised < old.promised {
             let sentence = format!("{node} had promised {}, and now only {}", old.promised, new.promised);
@@ -131,14 +133,18 @@ impl<V: Value> History<V> {
                 return Err(BrokenInvariant::new("one value a ballot", sentence));
             }
         }
+
         let past = self.acceptors.entry(paxos.id()).or_default();
         past.unsynced.extend(paxos.pledge().accepted.iter().map(|proposal| proposal.ballot));
         let Some(durable) = &paxos.durable_pledge().accepted else { return Ok(Vec::new()) };
+
         // Writes become durable in order, so with this vote all earlier ones are durable, too.
         let later = past.unsynced.split_off(&durable.ballot);
         let mut fresh = core::mem::replace(&mut past.unsynced, later);
         past.unsynced.remove(&durable.ballot);
         fresh.insert(durable.ballot);
+
+        // Records the votes, and keeps those that were not recorded before.
         fresh.retain(|ballot| past.votes.insert(*ballot));
         Ok(fresh.into_iter().collect())
     }
@@ -175,20 +181,26 @@ impl<V: Value> History<V> {
     fn only_safe_values(&self, paxos: &Paxos<V>) -> Result<(), BrokenInvariant> {
         let Phase::Accepting(Proposal { ballot, value }) = paxos.phase() else { return Ok(()) };
         let config = paxos.config();
-        let bound = |acceptor: &&NodeId| {
+
+        // The last vote below this ballot of each acceptor that has promised it.
+        let has_promised = |acceptor: &&NodeId| {
             self.acceptors.get(acceptor).is_some_and(|past| past.durable.promised >= *ballot)
         };
         let highest: Vec<Option<Ballot>> = config
             .acceptors
             .iter()
-            .filter(bound)
+            .filter(has_promised)
             .map(|acceptor| self.last_vote(*acceptor, *ballot))
             .collect();
-        let below = |limit: Option<Ballot>| highest.iter().filter(|vote| **vote <= limit).count();
-        let free = below(None) >= config.prepare_quorum;
-        let has_this_value = |vote: &Ballot| self.proposals.get(vote) == Some(value);
-        let mut reported = highest.iter().flatten().filter(|vote| has_this_value(vote));
-        if free || reported.any(|vote| below(Some(*vote)) >= config.prepare_quorum) {
+
+        // Whether a quorum of them has no vote above `limit`. `None` is below every ballot.
+        let is_quorum_up_to = |limit: Option<Ballot>| {
+            highest.iter().filter(|vote| **vote <= limit).count() >= config.prepare_quorum
+        };
+        let is_free = is_quorum_up_to(None);
+        let allows_value =
+            |vote: &Ballot| self.proposals.get(vote) == Some(value) && is_quorum_up_to(Some(*vote));
+        if is_free || highest.iter().flatten().any(allows_value) {
             return Ok(());
         }
         let sentence =
@@ -240,6 +252,7 @@ pub fn agreement<'a, V: Value + 'a>(
     if let Some((other, value)) = learners().find(|(_, value)| *value != learned) {
         return broken(format!("{} learned {value:?}", other.id()));
     }
+
     let votes = || nodes().filter_map(|node| node.durable_pledge().accepted.as_ref());
     for accepted in votes().filter(|accepted| accepted.value != *learned) {
         let count = votes().filter(|other| *other == accepted).count();

@@ -31,6 +31,7 @@ impl<V: Value> Learner<V> {
 }
 
 impl<V: Value> Paxos<V> {
+    /// Counts a vote. A value is chosen when a quorum has accepted it under one ballot.
     pub(super) fn on_accepted(&mut self, from: NodeId, proposal: Proposal<V>, fx: &mut Fx<V>) {
         if self.learner.learned.is_some() {
             return;
@@ -41,6 +42,7 @@ impl<V: Value> Paxos<V> {
             return;
         }
         votes.insert(from, proposal.clone());
+
         let agreeing = votes.values().filter(|vote| **vote == proposal).count();
         if agreeing >= self.config.accept_quorum {
             let is_own = proposal.ballot.proposer == self.me;
@@ -58,9 +60,11 @@ impl<V: Value> Paxos<V> {
         self.learner.votes.clear();
         self.proposer.phase = Phase::Idle;
         self.proposer.refusals = 0;
+
         for timer in [Timer::Attempt, Timer::Retry, Timer::Learn] {
             fx.disarm(timer);
         }
+
         fx.emit(Event::Chosen(value.clone()));
         for id in core::mem::take(&mut self.learner.waiting) {
             fx.reply(id, Reply::Chosen(value.clone()));

@@ -125,7 +125,7 @@ pub use types::*;
 pub use crate::config_error::ConfigError;
 use crate::credible::credible_max;
 use crate::pictures;
-use acceptor::Acceptor;
+use acceptor::{Acceptor, LocalAnswer};
 use learner::Learner;
 pub use proposer::Phase;
 use proposer::Proposer;
@@ -141,9 +141,8 @@ pub struct Paxos<V> {
     proposer: Proposer<V>,
     acceptor: Acceptor<V>,
     learner: Learner<V>,
-    /// Answers of the node's own acceptor to its other roles, each with the write that must be
-    /// durable first.
-    local: VecDeque<(Option<Ticket>, Message<V>)>,
+    /// Answers of the node's own acceptor to its other roles, oldest first.
+    local: VecDeque<LocalAnswer<V>>,
 }
 
 type Fx<'a, V> = Effects<'a, Paxos<V>>;
@@ -285,9 +284,10 @@ impl<V: Value> Paxos<V> {
 
     /// Sends an answer once the acceptor's state is durable, or keeps it for this node's own roles.
     fn send_when_durable(&mut self, to: NodeId, message: Message<V>, fx: &mut Fx<V>) {
-        let after = self.acceptor.newest_unsynced().filter(|_| !self.config.flaws.answer_before_durable);
+        let after =
+            if self.config.flaws.answer_before_durable { None } else { self.acceptor.newest_unsynced() };
         if to == self.me {
-            self.local.push_back((after, message));
+            self.local.push_back(LocalAnswer { after, message });
             return;
         }
         match after {
@@ -298,8 +298,9 @@ impl<V: Value> Paxos<V> {
 
     /// Delivers the answers of this node's own acceptor that no longer wait for the disk.
     fn deliver_local(&mut self, durable: Option<Ticket>, fx: &mut Fx<V>) {
-        while let Some((_, message)) = self.local.pop_front_if(|(after, _)| *after <= durable) {
-            self.receive(self.me, message, fx);
+        // `None` is less than any ticket, so an answer that waits for no write is ready.
+        while let Some(answer) = self.local.pop_front_if(|answer| answer.after <= durable) {
+            self.receive(self.me, answer.message, fx);
         }
     }
 
@@ -378,12 +379,15 @@ impl<V: Value> Machine for Paxos<V> {
         view.list("wanted", &self.proposer.wanted);
         view.show("seen", self.proposer.seen);
         view.show("waiting", self.learner.waiting.len());
-        let promise =
-            (promised.round > 0).then(|| (alloc::format!("Ballot {promised}/promised"), "✓".into()));
-        let vote = accepted
-            .iter()
-            .map(|it| (alloc::format!("Ballot {}/accepted", it.ballot), alloc::format!("{:?}", it.value)));
-        view.pairs("_ballots", promise.into_iter().chain(vote));
+
+        let mut ballots = alloc::vec::Vec::new();
+        if promised.round > 0 {
+            ballots.push((alloc::format!("Ballot {promised}/promised"), "✓".into()));
+        }
+        if let Some(Proposal { ballot, value }) = accepted {
+            ballots.push((alloc::format!("Ballot {ballot}/accepted"), alloc::format!("{value:?}")));
+        }
+        view.pairs("_ballots", ballots);
         view.show("_promises needed", self.config.prepare_quorum);
         view.show("_votes needed", self.config.accept_quorum);
         if self.config.flaws.ignore_accepted {

@@ -74,6 +74,9 @@ impl<V: Value> Paxos<V> {
         let ballot = self.proposer.seen.max(self.acceptor.pledge.promised).next(self.me);
         self.proposer.seen = ballot;
         fx.note("paxos.attempt", 1);
+
+        // The ballot goes to disk, so that it is never used twice. A node that is an acceptor
+        // records it by its own promise.
         let written = if self.is_acceptor() {
             Some(self.promise(ballot, fx))
         } else if self.config.flaws.reuse_ballot {
@@ -84,6 +87,7 @@ impl<V: Value> Paxos<V> {
             Some(ticket)
         };
         self.proposer.phase = Phase::Preparing { ballot, written, promises: BTreeMap::new() };
+
         if self.is_acceptor() {
             let accepted = self.acceptor.pledge.accepted.clone();
             self.send_when_durable(self.me, Message::Promise { ballot, accepted }, fx);
@@ -120,6 +124,7 @@ impl<V: Value> Paxos<V> {
         others.filter(|acceptor| !answered(acceptor)).copied().collect()
     }
 
+    /// Collects a promise of the current ballot. Phase 2 begins when a quorum has promised.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -142,13 +147,18 @@ impl<V: Value> Paxos<V> {
     fn begin_accept_phase(&mut self, fx: &mut Fx<V>) {
         let Phase::Preparing { ballot, promises, .. } = &self.proposer.phase else { return };
         let reported = promises.values().flatten();
-        let bound = match self.config.flaws {
-            flaws if flaws.ignore_accepted => None,
-            flaws if flaws.adopt_lowest => reported.min_by_key(|proposal| proposal.ballot),
-            _ => reported.max_by_key(|proposal| proposal.ballot),
+        let adopted = if self.config.flaws.ignore_accepted {
+            None
+        } else if self.config.flaws.adopt_lowest {
+            reported.min_by_key(|proposal| proposal.ballot)
+        } else {
+            reported.max_by_key(|proposal| proposal.ballot)
         };
-        let value = bound.map(|proposal| &proposal.value).or(self.proposer.wanted.as_ref());
-        let value = value.expect("an attempt begins with a value that is wanted").clone();
+        let value = match adopted {
+            Some(proposal) => proposal.value.clone(),
+            None => self.proposer.wanted.clone().expect("an attempt begins with a value that is wanted"),
+        };
+
         let proposal = Proposal { ballot: *ballot, value };
         self.proposer.phase = Phase::Accepting(proposal.clone());
         self.send_requests(fx);

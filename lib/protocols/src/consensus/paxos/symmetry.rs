@@ -5,7 +5,7 @@
 
 use synod_machine::{NodeId, Rename};
 
-use super::acceptor::Acceptor;
+use super::acceptor::{Acceptor, LocalAnswer, Unsynced};
 use super::learner::Learner;
 use super::proposer::Proposer;
 use super::{Ballot, Command, Config, Event, Message, Paxos, Phase, Pledge, Proposal, Reply, Timer, Write};
@@ -46,6 +46,8 @@ rename! {
     }
     Proposer<V> { Self { seen, wanted: _, phase, refusals: _ } => [seen, phase] }
     Acceptor<V> { Self { pledge, durable, unsynced } => [pledge, durable, unsynced] }
+    Unsynced<V> { Self { ticket: _, pledge } => [pledge] }
+    LocalAnswer<V> { Self { after: _, message } => [message] }
     Learner<V> { Self { learned: _, votes, waiting: _ } => [votes] }
     Config { Self { proposers, acceptors, learners, .. } => [proposers, acceptors, learners] }
 }

@@ -103,7 +103,10 @@ impl Hooks for MultiPaxos {
 
     /// Without it, a follower would learn of its batch only with the next heartbeat.
     fn announcement(&self) -> Option<multi_paxos::Message> {
-        let ballot = self.ballot().filter(|_| self.leads())?;
+        if !self.leads() {
+            return None;
+        }
+        let ballot = self.ballot()?;
         Some(multi_paxos::Message::Heartbeat { ballot, round: 0, chosen: self.chosen() })
     }
 }

@@ -210,7 +210,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     }
 
     fn start(&mut self, saved: Vec<Write<L::Write>>, fx: &mut Fx<'_, L, S>) -> Input<L> {
-        let (mut writes, mut pieces) = (Vec::new(), Vec::new());
+        let mut writes = Vec::new();
+        let mut pieces = Vec::new();
         for write in saved {
             match write {
                 Write::Log(write) => writes.push(write),
@@ -231,8 +232,11 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         message: Message<L::Message>,
         fx: &mut Fx<'_, L, S>,
     ) -> Option<Input<L>> {
+        if !self.members.contains(&from) {
+            fx.note("replicated.nonsense", 1);
+            return None;
+        }
         match message {
-            _ if !self.members.contains(&from) => fx.note("replicated.nonsense", 1),
             Message::Log(message) => match L::required_slot(&message) {
                 Some(slot) if slot > self.replica.applied => self.fetch(cx.now, from, message, fx),
                 _ => return Some(Input::Receive { from, message }),
@@ -260,10 +264,15 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     ) {
         let mut nest = Nest::<L> { reports: Vec::new(), jobs: Vec::new(), begins: None };
         fx.scope(&mut nest, |fx| self.log.step(cx, input, fx));
-        inputs.extend(nest.jobs.into_iter().filter_map(|job| self.log.work(job)).map(Input::Done));
+        for job in nest.jobs {
+            if let Some(done) = self.log.work(job) {
+                inputs.push_back(Input::Done(done));
+            }
+        }
         if let Some(begins) = nest.begins {
             fx.forget(begins.min(self.snapshots.begins()));
         }
+
         for report in nest.reports {
             let applied = self.replica.applied;
             match report {
@@ -278,9 +287,12 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
                 }
             }
         }
-        if self.snapshots.is_due(self.snapshot_after_bytes) && self.take_snapshot(fx) {
-            let compact = self.log.compact(self.replica.applied, &Bytes::new());
-            inputs.extend(compact.map(|command| Input::Command { id: RequestId(0), command }));
+
+        if self.snapshots.is_due(self.snapshot_after_bytes) {
+            let is_saved = self.take_snapshot(fx);
+            if is_saved && let Some(command) = self.log.compact(self.replica.applied, &Bytes::new()) {
+                inputs.push_back(Input::Command { id: RequestId(0), command });
+            }
         }
     }
 
@@ -288,22 +300,29 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         let expected = self.replica.applied.next();
         assert!(slot == expected, "expected the value of slot {expected}, found that of {slot}");
         self.replica.applied = slot;
+
         let Value::Commands(batches) = value else { return };
         for bytes in batches {
             self.snapshots.count(SLOT_BYTES + bytes.len());
             let Some(Batch { origin, session, number, commands }) = Batch::decode(&bytes) else {
                 panic!("expected commands of this program in slot {slot}; run the program that wrote them");
             };
+
+            // Only the next batch of its session is applied.
             let applied = self.replica.sessions.entry(session).or_default();
             if number != *applied {
                 fx.note("replicated.skipped", 1);
                 continue;
             }
             *applied += 1;
+
+            // There are requests only at the node that took the commands.
             let mut requests = self.session.finish(session, number).into_iter();
             for command in commands {
                 let output = self.replica.state.apply(command);
-                requests.next().into_iter().zip([output]).for_each(|(id, output)| fx.reply(id, Ok(output)));
+                if let Some(id) = requests.next() {
+                    fx.reply(id, Ok(output));
+                }
             }
             if origin != self.me
                 && let Some(message) = self.log.announcement()
@@ -321,11 +340,13 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
             fx.emit(Event::Leader(self.leader));
         }
         let Some(leader) = self.leader else { return VecDeque::new() };
-        let batches = self.session.due(leader == self.me).into_iter();
+        let batches = self.session.due(leader == self.me);
         if leader == self.me {
-            return batches.map(propose).collect();
+            return batches.into_iter().map(propose).collect();
         }
-        batches.for_each(|batch| fx.send(leader, Message::Forward(batch)));
+        for batch in batches {
+            fx.send(leader, Message::Forward(batch));
+        }
         VecDeque::new()
     }
 }
@@ -365,6 +386,7 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
             Input::Durable(ticket) => inputs.push_back(Input::Durable(ticket)),
             Input::Link { peer, up } => inputs.push_back(Input::Link { peer, up }),
         }
+
         loop {
             while let Some(input) = inputs.pop_front() {
                 self.step_log(cx, input, &mut inputs, fx);
@@ -396,6 +418,7 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
 struct Nest<L: Machine> {
     reports: Vec<Report>,
     jobs: Vec<L::Job>,
+    /// The first write that the log still needs, if it has asked to forget older ones.
     begins: Option<Ticket>,
 }
 

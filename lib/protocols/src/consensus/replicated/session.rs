@@ -32,18 +32,27 @@ pub struct Batch<C> {
     pub commands: Vec<C>,
 }
 
+/// The beginning of an encoded batch. `count` commands follow it.
+#[derive(Serialize, serde::Deserialize)]
+struct Header {
+    origin: NodeId,
+    session: u64,
+    number: u64,
+    count: usize,
+}
+
 impl<C: DeserializeOwned> Batch<C> {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let ((origin, session, number, count), mut rest) =
-            postcard::take_from_bytes::<(_, _, _, usize)>(bytes).ok()?;
+        let (header, mut rest) = postcard::take_from_bytes(bytes).ok()?;
+        let Header { origin, session, number, count } = header;
         if bytes.len() > BATCH_BYTES_MAX || count > BATCH_BYTES_MAX / WAITING_BYTES {
             return None;
         }
         let mut commands = Vec::with_capacity(count);
         for _ in 0..count {
-            let command;
-            (command, rest) = postcard::take_from_bytes(rest).ok()?;
+            let (command, after) = postcard::take_from_bytes(rest).ok()?;
             commands.push(command);
+            rest = after;
         }
         rest.is_empty().then_some(Batch { origin, session, number, commands })
     }
@@ -105,25 +114,32 @@ impl Session {
 
     /// The batches to send now.
     pub fn due(&mut self, leads: bool) -> Vec<Bytes> {
-        while self.open.len() < if leads { OPEN_MAX } else { 1 } && !self.waiting.is_empty() {
+        let open_max = if leads { OPEN_MAX } else { 1 };
+        while self.open.len() < open_max && !self.waiting.is_empty() {
             self.open_batch();
         }
-        let sent = core::mem::replace(&mut self.sent, self.open.len());
-        self.open.range(sent..).map(|open| open.batch.clone()).collect()
+        let unsent = self.open.range(self.sent..).map(|open| open.batch.clone()).collect();
+        self.sent = self.open.len();
+        unsent
     }
 
     fn open_batch(&mut self) {
-        let (mut commands, mut weight) = (Vec::new(), 0);
-        while let Some(command) =
+        let mut commands = Vec::new();
+        let mut weight = 0;
+        while let Some((id, bytes)) =
             self.waiting.pop_front_if(|(_, bytes)| weight + WAITING_BYTES + bytes.len() <= BATCH_BYTES_MAX)
         {
-            weight += WAITING_BYTES + command.1.len();
-            commands.push(command);
+            weight += WAITING_BYTES + bytes.len();
+            commands.push((id, bytes));
         }
-        let header = (self.origin, self.id, self.first + self.open.len() as u64, commands.len());
+
+        let number = self.first + self.open.len() as u64;
+        let header = Header { origin: self.origin, session: self.id, number, count: commands.len() };
         let mut batch = Vec::with_capacity(weight);
         postcard::to_extend(&header, &mut batch).expect("numbers can be encoded");
-        commands.iter().for_each(|(_, bytes)| batch.extend_from_slice(bytes));
+        for (_, bytes) in &commands {
+            batch.extend_from_slice(bytes);
+        }
         let requests = commands.into_iter().map(|(id, _)| id).collect();
         self.open.push_back(Open { batch: batch.into(), requests, weight });
     }
@@ -135,7 +151,9 @@ impl Session {
             && self.first <= number
             && let Some(open) = self.open.pop_front()
         {
-            (self.first, self.sent, self.ticks) = (self.first + 1, self.sent.saturating_sub(1), 0);
+            self.first += 1;
+            self.sent = self.sent.saturating_sub(1);
+            self.ticks = 0;
             self.bytes -= open.weight;
             requests.extend(open.requests);
         }
@@ -144,14 +162,18 @@ impl Session {
 
     /// A late batch may only be slow, and each repetition takes another slot. So they get rarer.
     pub fn tick(&mut self) {
-        self.ticks += u64::from(!self.open.is_empty());
-        if self.ticks > 1 && (self.ticks.is_power_of_two() || self.ticks.is_multiple_of(PAUSE_TICKS_MAX)) {
+        if !self.open.is_empty() {
+            self.ticks += 1;
+        }
+        let is_pause_over = self.ticks.is_power_of_two() || self.ticks.is_multiple_of(PAUSE_TICKS_MAX);
+        if self.ticks > 1 && is_pause_over {
             self.sent = 0;
         }
     }
 
     /// Makes all open batches due again.
     pub fn repeat(&mut self) {
-        (self.sent, self.ticks) = (0, 0);
+        self.sent = 0;
+        self.ticks = 0;
     }
 }

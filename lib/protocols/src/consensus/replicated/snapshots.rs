@@ -74,7 +74,8 @@ impl<M> Snapshots<M> {
 
     /// Waiting for as many bytes as the state has keeps the cost of each command constant.
     pub fn is_due(&self, least_bytes: usize) -> bool {
-        self.logged_bytes > least_bytes.max(self.latest.as_ref().map_or(0, |latest| latest.bytes.len()))
+        let state_bytes = self.latest.as_ref().map_or(0, |latest| latest.bytes.len());
+        self.logged_bytes > least_bytes.max(state_bytes)
     }
 }
 
@@ -95,8 +96,8 @@ impl Assembly {
         if piece.offset == 0 && piece.snapshot != self.id {
             *self = Assembly { id: piece.snapshot, bytes: Vec::new() };
         }
-        let fits =
-            (piece.snapshot, piece.offset) == (self.id, self.bytes.len() as u64) && !piece.bytes.is_empty();
+        let is_next = piece.snapshot == self.id && piece.offset == self.bytes.len() as u64;
+        let fits = is_next && !piece.bytes.is_empty();
         if fits {
             self.bytes.extend_from_slice(&piece.bytes);
         }
@@ -104,21 +105,26 @@ impl Assembly {
     }
 
     fn finish(&mut self, total: u64) -> Option<Snapshot> {
-        (self.bytes.len() as u64 >= total)
-            .then(|| Snapshot { id: self.id, bytes: core::mem::take(&mut self.bytes).into() })
+        if (self.bytes.len() as u64) < total {
+            return None;
+        }
+        Some(Snapshot { id: self.id, bytes: core::mem::take(&mut self.bytes).into() })
     }
 }
 
 /// The last snapshot that is complete among these pieces.
 fn assemble(pieces: Vec<Piece>) -> Option<Snapshot> {
-    let (mut assembly, mut latest) = (Assembly::default(), None);
+    let mut assembly = Assembly::default();
+    let mut latest = None;
     for piece in pieces {
         // A crash may have interrupted an earlier attempt to save the same snapshot.
         if piece.offset == 0 {
             assembly = Assembly::default();
         }
-        if assembly.add(&piece) {
-            latest = assembly.finish(piece.total).or(latest);
+        if assembly.add(&piece)
+            && let Some(snapshot) = assembly.finish(piece.total)
+        {
+            latest = Some(snapshot);
         }
     }
     latest
@@ -165,7 +171,9 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         for offset in (0..snapshot.bytes.len()).step_by(PIECE_BYTES_MAX).skip(1) {
             fx.write(Write::Piece(snapshot.piece(offset)));
         }
-        (snapshots.latest, snapshots.logged_bytes, snapshots.fetching) = (Some(snapshot), 0, None);
+        snapshots.latest = Some(snapshot);
+        snapshots.logged_bytes = 0;
+        snapshots.fetching = None;
     }
 
     /// Keeps a message from the log until this node has the state of its sender.
@@ -179,13 +187,18 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         *fetching = Some(Fetching { from, held, asked: now, assembly });
     }
 
+    /// Sends the requested piece, or the first piece of the latest snapshot if the peer's transfer
+    /// cannot continue.
     pub(super) fn serve(&mut self, to: NodeId, id: u64, offset: u64, fx: &mut Fx<'_, L, S>) {
         let Snapshots { latest, served, .. } = &mut self.snapshots;
         let continues =
             |snapshot: &Snapshot| snapshot.id == id && (1..snapshot.bytes.len() as u64).contains(&offset);
         let Some(snapshot) = served.remove(&to).filter(continues).or_else(|| latest.clone()) else { return };
-        let piece = snapshot.piece(if continues(&snapshot) { offset as usize } else { 0 });
-        if piece.offset + (piece.bytes.len() as u64) < piece.total {
+        let start = if continues(&snapshot) { offset as usize } else { 0 };
+        let piece = snapshot.piece(start);
+
+        let has_more = piece.offset + (piece.bytes.len() as u64) < piece.total;
+        if has_more {
             served.insert(to, snapshot);
         }
         fx.note("replicated.pieces_sent", 1);
@@ -206,12 +219,11 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         }
         let Some(snapshot) = fetching.assembly.finish(piece.total) else {
             fetching.asked = now;
-            fx.send(
-                from,
-                Message::Fetch { snapshot: piece.snapshot, offset: fetching.assembly.bytes.len() as u64 },
-            );
+            let offset = fetching.assembly.bytes.len() as u64;
+            fx.send(from, Message::Fetch { snapshot: piece.snapshot, offset });
             return None;
         };
+
         let Some(replica) = snapshot.decode() else {
             fx.note("replicated.nonsense", 1);
             return None;
@@ -220,15 +232,17 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         if replica.applied <= self.replica.applied {
             return None;
         }
+
         self.replica = replica;
         fx.note("replicated.snapshots_installed", 1);
         self.save(snapshot, fx);
+
+        // The snapshot may include batches of this node, whose outputs it has never seen.
         let session = self.session.id();
         if let Some(last) = self.replica.sessions.get(&session).and_then(|applied| applied.checked_sub(1)) {
-            self.session
-                .finish(session, last)
-                .into_iter()
-                .for_each(|id| fx.reply(id, Err(Error::OutputLost)));
+            for id in self.session.finish(session, last) {
+                fx.reply(id, Err(Error::OutputLost));
+            }
         }
         Some(held)
     }

@@ -14,7 +14,8 @@ use crate::BrokenInvariant;
 pub fn coordination<'a>(
     generals: impl Iterator<Item = (NodeId, &'a General)>,
 ) -> Result<(), BrokenInvariant> {
-    let (mut attacks, mut stays) = (None, None);
+    let mut attacks = None;
+    let mut stays = None;
     for (id, general) in generals.filter(|(id, _)| [FIRST, SECOND].contains(id)) {
         match general.done() {
             Some(Event::Attacks) => attacks = Some(id),

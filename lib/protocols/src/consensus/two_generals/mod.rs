@@ -100,15 +100,13 @@ impl Protocol {
 
     /// All protocols of at most `messages` messages in which both attack if none is lost.
     pub fn all(messages: u32) -> impl Iterator<Item = Self> {
-        (1..=messages).flat_map(|messages| {
-            let most = Protocol::of(messages);
-            (0..=most.first_needs).flat_map(move |first_needs| {
-                (1..=most.second_needs).map(move |second_needs| Protocol {
-                    first_needs,
-                    second_needs,
-                    ..most
-                })
-            })
+        (1..=messages).map(Protocol::of).flat_map(Protocol::with_lower_needs)
+    }
+
+    /// This protocol, and those in which the generals need fewer messages.
+    fn with_lower_needs(self) -> impl Iterator<Item = Self> {
+        (0..=self.first_needs).flat_map(move |first_needs| {
+            (1..=self.second_needs).map(move |second_needs| Protocol { first_needs, second_needs, ..self })
         })
     }
 }
@@ -205,7 +203,9 @@ impl General {
 
     fn send(&self, number: u32, fx: &mut Effects<'_, Self>) {
         if number <= self.protocol.messages {
-            (0..self.protocol.messengers).for_each(|_| fx.send(self.peer(), Message { number }));
+            for _ in 0..self.protocol.messengers {
+                fx.send(self.peer(), Message { number });
+            }
         }
     }
 
