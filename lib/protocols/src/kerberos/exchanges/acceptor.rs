@@ -91,16 +91,20 @@ impl Acceptor {
         authenticator: &Sealed<Authenticator>,
         usage: Usage,
     ) -> Result<Accepted, ErrorCode> {
-        let (server, keys) = (self.me, [(self.key_version, self.key())]);
-        let (usage, clock) = (general_usage(usage), (now.since_epoch(), self.skew));
+        let server = self.me;
+        let keys = [(self.key_version, self.key())];
+        let usage = general_usage(usage);
+        let clock = (now.since_epoch(), self.skew);
         let remember = &mut |authenticator: &_| self.remember(now, authenticator).map(drop);
         let verified = verify::<Symbolic>((&server, &keys), (ticket, authenticator), usage, clock, remember);
         let (ticket, proof) = verified.map_err(error_code)?;
+
         let authenticator =
             Authenticator { client: proof.client, time: Stamp::at(proof.time), request: proof.checksum };
         Ok(Accepted { ticket: plain_ticket(&ticket), authenticator })
     }
 
+    /// Adds an authenticator to the replay cache, or refuses it if it may have been seen before.
     pub(super) fn remember(
         &mut self,
         now: Stamp,
@@ -110,9 +114,11 @@ impl Acceptor {
         if self.cache == ReplayCache::None {
             return Ok(seen);
         }
+
         // Older ones would be refused because of their time.
         self.seen.retain(|old| old.time.plus(self.skew) >= now);
-        if self.forgotten.is_some_and(|forgotten| seen.time <= forgotten) || self.seen.contains(&seen) {
+        let may_be_forgotten = self.forgotten.is_some_and(|forgotten| seen.time <= forgotten);
+        if may_be_forgotten || self.seen.contains(&seen) {
             return Err(Refusal::Repeat);
         }
         if self.seen.len() >= SEEN_MAX {
@@ -124,7 +130,7 @@ impl Acceptor {
 
     /// Restores the replay cache at a start. `saved` has the earlier writes, if there are any.
     pub(super) fn restore(&mut self, now: Stamp, saved: Vec<super::Write>) {
-        let had_a_life = !saved.is_empty();
+        let is_restart = !saved.is_empty();
         for write in saved {
             match write {
                 super::Write::Started => {}
@@ -134,7 +140,7 @@ impl Acceptor {
                 super::Write::All(all) => self.seen = all.into_iter().collect(),
             }
         }
-        if had_a_life && self.cache == ReplayCache::Memory {
+        if is_restart && self.cache == ReplayCache::Memory {
             self.forgotten = Some(now.plus(self.skew));
         }
     }

@@ -84,6 +84,13 @@ pub struct Adversary {
     held_back: VecDeque<Packet>,
 }
 
+/// All that it takes to act as a client: a ticket in its name, and the session key in that ticket.
+struct Disguise {
+    ticket: Sealed<Ticket>,
+    client: Principal,
+    session: Key,
+}
+
 impl Adversary {
     /// An adversary that has seen no packets yet.
     pub fn new(config: AdversaryConfig) -> Self {
@@ -107,13 +114,17 @@ impl Adversary {
             // This answers a packet that it created itself.
             return;
         }
+
         if self.recorded.len() == RECORDED_MAX {
             self.recorded.pop_front();
         }
         self.recorded.push_back(packet.clone());
+
         let attacks: Vec<Attack> = self.config.attacks.iter().copied().collect();
-        let Some(attack) = self.choose_attack(&attacks, fx) else { return forward(packet, fx) };
-        self.attack(cx, attack, packet, fx);
+        match self.choose_attack(&attacks, fx) {
+            Some(attack) => self.attack(cx, attack, packet, fx),
+            None => forward(packet, fx),
+        }
     }
 
     /// Chooses an attack, or none.
@@ -144,15 +155,15 @@ impl Adversary {
             Attack::HoldBack => forward(packet, fx),
             Attack::Repeat => {
                 forward(packet, fx);
-                let earlier =
-                    self.recorded[fx.choose("kerberos.which", self.recorded.len() as u32) as usize].clone();
+                let which = fx.choose("kerberos.which", self.recorded.len() as u32) as usize;
+                let earlier = self.recorded[which].clone();
                 fx.note("kerberos.attack.repeat", 1);
                 forward(earlier, fx);
             }
             Attack::Damage => {
                 fx.note("kerberos.attack.damage", 1);
-                let choice = fx.choose("kerberos.damage", 2) == 0;
-                forward(Packet { body: damage(packet.body, choice), ..packet }, fx);
+                let hits_ticket = fx.choose("kerberos.damage", 2) == 0;
+                forward(Packet { body: damage(packet.body, hits_ticket), ..packet }, fx);
             }
             Attack::Splice => {
                 let ticket = self.choose_recorded(fx, |body| ticket_of(body).cloned());
@@ -184,16 +195,20 @@ impl Adversary {
     /// keys allow.
     fn reflect(&mut self, packet: Packet, fx: &mut Effects<'_, Self>) {
         let Body::ApRequest { ticket, authenticator, mutual: true } = &packet.body else {
-            return forward(packet, fx);
+            forward(packet, fx);
+            return;
         };
         let made = self.keys.iter().find_map(|key| {
-            let session = ticket.open(*key, Usage::Ticket).ok()?.session;
-            let time = authenticator.open(session, Usage::ApAuthenticator).ok()?.time;
+            let &Ticket { session, .. } = ticket.open(*key, Usage::Ticket).ok()?;
+            let &Authenticator { time, .. } = authenticator.open(session, Usage::ApAuthenticator).ok()?;
             Some(Body::ApReply { part: Sealed::seal(session, Usage::ApReply, time) })
         });
         let earlier =
             self.choose_recorded(fx, |body| matches!(body, Body::ApReply { .. }).then(|| body.clone()));
-        let Some(body) = made.or(earlier) else { return forward(packet, fx) };
+        let Some(body) = made.or(earlier) else {
+            forward(packet, fx);
+            return;
+        };
         fx.note("kerberos.attack.reflect", 1);
         forward(Packet { source: packet.destination, destination: packet.source, body }, fx);
     }
@@ -201,30 +216,47 @@ impl Adversary {
     /// Sends an AP request in the name of another client.
     fn impersonate(&mut self, cx: &Context<'_>, packet: Packet, fx: &mut Effects<'_, Self>) {
         let now = Stamp::now(cx);
-        let Body::ApRequest { ticket, .. } = &packet.body else { return forward(packet, fx) };
-        let keys = &self.keys;
-        let forged = keys.iter().find_map(|key| {
-            let mut known = ticket.open(*key, Usage::Ticket).ok()?.clone();
-            known.session = Key::Session(u64::from(known.client.0));
-            Some((Sealed::seal(*key, Usage::Ticket, known.clone()), known))
-        });
-        let stolen = || {
-            keys.iter().find_map(|key| {
-                let Body::ApRequest { authenticator, .. } = &packet.body else { return None };
-                let client = authenticator.open(*key, Usage::ApAuthenticator).ok()?.client;
-                let (session, server) = (*key, client);
-                Some((ticket.clone(), Ticket { client, server, session, start: now, end: now }))
-            })
+        let Body::ApRequest { ticket, authenticator, .. } = &packet.body else {
+            forward(packet, fx);
+            return;
         };
-        let Some((ticket, Ticket { client, session, .. })) = forged.or_else(stolen) else {
-            return forward(packet, fx);
+        let forged = self.forge_ticket(ticket);
+        let Some(Disguise { ticket, client, session }) =
+            forged.or_else(|| self.steal_ticket(ticket, authenticator))
+        else {
+            forward(packet, fx);
+            return;
         };
+
         fx.note("kerberos.attack.impersonate", 1);
         let authenticator = Authenticator { client, time: now, request: None };
         let authenticator = Sealed::seal(session, Usage::ApAuthenticator, authenticator);
         let body = Body::ApRequest { ticket, authenticator, mutual: true };
         forward(Packet { source: cx.me, destination: packet.destination, body }, fx);
         forward(packet, fx);
+    }
+
+    /// With the key of the service: a copy of the ticket, with a session key of its own choice.
+    fn forge_ticket(&self, ticket: &Sealed<Ticket>) -> Option<Disguise> {
+        self.keys.iter().find_map(|key| {
+            let original = ticket.open(*key, Usage::Ticket).ok()?;
+            let client = original.client;
+            let session = Key::Session(u64::from(client.0));
+            let ticket = Sealed::seal(*key, Usage::Ticket, Ticket { session, ..*original });
+            Some(Disguise { ticket, client, session })
+        })
+    }
+
+    /// With the session key, which opens the authenticator: the ticket as it is.
+    fn steal_ticket(
+        &self,
+        ticket: &Sealed<Ticket>,
+        authenticator: &Sealed<Authenticator>,
+    ) -> Option<Disguise> {
+        self.keys.iter().find_map(|key| {
+            let client = authenticator.open(*key, Usage::ApAuthenticator).ok()?.client;
+            Some(Disguise { ticket: ticket.clone(), client, session: *key })
+        })
     }
 
     /// Chooses something from the recorded packets, if there is any of this kind.
@@ -241,16 +273,21 @@ impl Adversary {
     fn learn(&mut self, body: &Body, fx: &mut Effects<'_, Self>) {
         let mut found: Vec<Key> = Vec::new();
         for key in &self.keys {
-            found.extend(
-                ticket_of(body).and_then(|ticket| ticket.open(*key, Usage::Ticket).ok()).map(|t| t.session),
-            );
+            if let Some(sealed) = ticket_of(body)
+                && let Ok(ticket) = sealed.open(*key, Usage::Ticket)
+            {
+                found.push(ticket.session);
+            }
             let part = match body {
                 Body::AsReply { part, .. } => part.open(*key, Usage::AsReply).ok(),
                 Body::TgsReply { part, .. } => part.open(*key, Usage::TgsReply).ok(),
                 _ => None,
             };
-            found.extend(part.map(|part| part.session));
+            if let Some(part) = part {
+                found.push(part.session);
+            }
         }
+
         for key in found {
             if self.keys.insert(key) {
                 fx.emit(Event::Learnt(key));
@@ -285,14 +322,15 @@ fn replace_ticket(mut body: Body, other: Option<Sealed<Ticket>>) -> Body {
     body
 }
 
-fn damage(mut body: Body, first: bool) -> Body {
+/// Damages a packet's ticket if `hits_ticket` and it has one, or else its other encrypted part.
+fn damage(mut body: Body, hits_ticket: bool) -> Body {
     match &mut body {
         Body::AsRequest { proof: Some(proof), .. } => *proof = proof.damaged(),
         Body::AsReply { ticket, .. }
         | Body::TgsReply { ticket, .. }
         | Body::TgsRequest { ticket, .. }
         | Body::ApRequest { ticket, .. }
-            if first =>
+            if hits_ticket =>
         {
             *ticket = ticket.damaged();
         }

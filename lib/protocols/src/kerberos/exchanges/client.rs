@@ -76,7 +76,8 @@ enum Stage {
 impl Client {
     /// A client without tickets.
     pub fn new(config: ClientConfig) -> Self {
-        let (credentials, waiting) = (BTreeMap::new(), VecDeque::new());
+        let credentials = BTreeMap::new();
+        let waiting = VecDeque::new();
         Client { config, credentials, current: None, waiting, last: Stamp::default() }
     }
 
@@ -124,46 +125,70 @@ impl Client {
         self.credentials.retain(|_, credential| credential.end > now);
         let Some(access) = &mut self.current else { return };
         access.attempts += 1;
-        let (service, mutual, attempts) = (access.service, access.mutual, access.attempts);
+        let Access { service, mutual, attempts, .. } = *access;
         let Some(address) = self.config.services.get(&service).copied() else {
-            return self.finish(cx, Reply::Failed(ErrorCode::ServerUnknown), fx);
+            self.finish(cx, Reply::Failed(ErrorCode::ServerUnknown), fx);
+            return;
         };
+
         if let Some(credential) = self.credentials.get(&service).cloned() {
-            let authenticator = self.make_authenticator(now, &credential, service, None, fx);
-            let (stage, ticket) = (Stage::Service { time: self.last }, credential.ticket);
-            send_packet(
-                self.config.wire,
-                cx.me,
-                address,
-                Body::ApRequest { ticket, authenticator, mutual },
-                fx,
-            );
-            self.set_stage(stage);
+            let session = credential.session;
+            let request = self.begin_ap_exchange(now, credential, service, mutual, fx);
+            send_packet(self.config.wire, cx.me, address, request, fx);
             if !mutual {
-                let reply =
-                    Reply::Authenticated { time: self.last, session: credential.session, mutual: false };
-                return self.finish(cx, reply, fx);
+                self.finish(cx, Reply::Authenticated { time: self.last, session, mutual: false }, fx);
+                return;
             }
         } else if let Some(credential) = self.credentials.get(&TICKET_GRANTING).cloned() {
-            let nonce = fx.entropy();
-            let body = TgsBody { server: service, till: now.plus(self.config.lifetime), nonce };
-            let authenticator = self.make_authenticator(now, &credential, TICKET_GRANTING, Some(body), fx);
-            let request = Body::TgsRequest { ticket: credential.ticket, authenticator, body };
+            let request = self.begin_tgs_exchange(now, credential, service, fx);
             send_packet(self.config.wire, cx.me, self.config.centre, request, fx);
-            self.set_stage(Stage::ServiceTicket { nonce });
         } else {
-            let (nonce, key) = (fx.entropy(), self.config.key);
-            let proof = self.config.proves.then(|| Sealed::seal(key, Usage::PreAuthentication, now));
-            let till = now.plus(self.config.lifetime);
-            let request =
-                Body::AsRequest { client: self.config.me, server: TICKET_GRANTING, till, nonce, proof };
+            let request = self.begin_as_exchange(now, fx);
             send_packet(self.config.wire, cx.me, self.config.centre, request, fx);
-            self.set_stage(Stage::FirstTicket { nonce });
         }
+
         match self.config.retry.wait(attempts) {
             Some(wait) => fx.arm(Timer::Retry, wait),
             None => self.finish(cx, Reply::NoAnswer, fx),
         }
+    }
+
+    /// Begins the AS exchange (step 1), which gets a ticket for the ticket-granting service.
+    fn begin_as_exchange(&mut self, now: Stamp, fx: &mut Effects<'_, Self>) -> Body {
+        let nonce = fx.entropy();
+        self.set_stage(Stage::FirstTicket { nonce });
+        let proof = self.config.proves.then(|| Sealed::seal(self.config.key, Usage::PreAuthentication, now));
+        let till = now.plus(self.config.lifetime);
+        Body::AsRequest { client: self.config.me, server: TICKET_GRANTING, till, nonce, proof }
+    }
+
+    /// Begins the TGS exchange (step 2), which shows that ticket to get one for the service.
+    fn begin_tgs_exchange(
+        &mut self,
+        now: Stamp,
+        credential: Credential,
+        service: Principal,
+        fx: &mut Effects<'_, Self>,
+    ) -> Body {
+        let nonce = fx.entropy();
+        self.set_stage(Stage::ServiceTicket { nonce });
+        let body = TgsBody { server: service, till: now.plus(self.config.lifetime), nonce };
+        let authenticator = self.make_authenticator(now, &credential, TICKET_GRANTING, Some(body), fx);
+        Body::TgsRequest { ticket: credential.ticket, authenticator, body }
+    }
+
+    /// Begins the AP exchange (step 3), which shows the service its ticket.
+    fn begin_ap_exchange(
+        &mut self,
+        now: Stamp,
+        credential: Credential,
+        service: Principal,
+        mutual: bool,
+        fx: &mut Effects<'_, Self>,
+    ) -> Body {
+        let authenticator = self.make_authenticator(now, &credential, service, None, fx);
+        self.set_stage(Stage::Service { time: self.last });
+        Body::ApRequest { ticket: credential.ticket, authenticator, mutual }
     }
 
     fn set_stage(&mut self, stage: Stage) {
@@ -182,7 +207,8 @@ impl Client {
         fx: &mut Effects<'_, Self>,
     ) -> Sealed<Authenticator> {
         self.last = now.max(Stamp(self.last.0 + 1));
-        let (client, time) = (self.config.me, self.last);
+        let client = self.config.me;
+        let time = self.last;
         fx.emit(Event::Made { client, server, time });
         let usage = if request.is_some() { Usage::TgsAuthenticator } else { Usage::ApAuthenticator };
         Sealed::seal(credential.session, usage, Authenticator { client, time, request })
@@ -190,26 +216,28 @@ impl Client {
 
     fn receive(&mut self, cx: &Context<'_>, body: Body, fx: &mut Effects<'_, Self>) {
         let Some(Access { stage, service, .. }) = self.current else {
-            return fx.note("kerberos.unasked", 1);
+            fx.note("kerberos.unasked", 1);
+            return;
         };
         match (stage, body) {
             (Stage::FirstTicket { nonce }, Body::AsReply { ticket, part, .. }) => {
                 let part = part.open(self.config.key, Usage::AsReply).ok().cloned();
-                self.on_ticket(cx, ticket, part, (TICKET_GRANTING, nonce), fx);
+                self.on_ticket(cx, ticket, part, TICKET_GRANTING, nonce, fx);
             }
             (Stage::ServiceTicket { nonce }, Body::TgsReply { ticket, part, .. }) => {
                 let session = self.credentials.get(&TICKET_GRANTING).map(|credential| credential.session);
                 let part = session.and_then(|session| part.open(session, Usage::TgsReply).ok().cloned());
-                self.on_ticket(cx, ticket, part, (service, nonce), fx);
+                self.on_ticket(cx, ticket, part, service, nonce, fx);
             }
             (Stage::Service { time }, Body::ApReply { part }) => {
                 let session = self.credentials.get(&service).map(|credential| credential.session);
-                match session.filter(|session| part.open(*session, Usage::ApReply) == Ok(&time)) {
-                    Some(session) => {
-                        self.finish(cx, Reply::Authenticated { time, session, mutual: true }, fx)
-                    }
+                if let Some(session) = session
+                    && part.open(session, Usage::ApReply) == Ok(&time)
+                {
+                    self.finish(cx, Reply::Authenticated { time, session, mutual: true }, fx);
+                } else {
                     // The sender could not read the authenticator.
-                    None => fx.note("kerberos.unproven_reply", 1),
+                    fx.note("kerberos.unproven_reply", 1);
                 }
             }
             (_, Body::Error(code)) => self.on_error(cx, code, fx),
@@ -217,20 +245,26 @@ impl Client {
         }
     }
 
+    /// Keeps a ticket if its reply answers the last request. `part` is `None` if the client could
+    /// not decrypt it.
     fn on_ticket(
         &mut self,
         cx: &Context<'_>,
         ticket: Sealed<Ticket>,
         part: Option<KdcPart>,
-        asked: (Principal, u64),
+        asked_server: Principal,
+        asked_nonce: u64,
         fx: &mut Effects<'_, Self>,
     ) {
         let Some(KdcPart { session, server, nonce, end }) = part else {
-            return fx.note("kerberos.unreadable_reply", 1);
+            fx.note("kerberos.unreadable_reply", 1);
+            return;
         };
-        if (server, nonce) != asked {
-            return fx.note("kerberos.other_reply", 1);
+        if server != asked_server || nonce != asked_nonce {
+            fx.note("kerberos.other_reply", 1);
+            return;
         }
+
         self.credentials.insert(server, Credential { ticket, session, end });
         if let Some(access) = &mut self.current {
             access.attempts = 0;

@@ -16,8 +16,8 @@ pub const fn first_access(mutual: bool) -> u64 {
     FIRST_TICKET + SERVICE_TICKET + access(mutual)
 }
 
-/// The same if the key distribution centre must first ask for a proof (RFC 4120, section 3.1.3): 2
-/// more.
+/// The first access takes 2 more if the key distribution centre must first ask for a proof (RFC
+/// 4120, section 3.1.3).
 pub const fn first_access_unproven(mutual: bool) -> u64 {
     2 + first_access(mutual)
 }

@@ -76,7 +76,8 @@ impl Describe for Party {
             proves: true,
             lifetime: LIFETIME,
         };
-        let (attacks, keys) = (BTreeSet::new(), BTreeSet::new());
+        let attacks = BTreeSet::new();
+        let keys = BTreeSet::new();
         let adversary = AdversaryConfig { attacks, attacks_percent: 100, keys, delay: LIFETIME };
         Realm {
             clients: nodes[2..].into(),
@@ -94,8 +95,8 @@ impl Describe for Party {
             ("clients", _) => *clients = parse(value)?,
             ("centre", _) => client.centre = parse(value)?,
             ("services", _) => {
-                client.services =
-                    parse::<Vec<NodeId>>(value)?.into_iter().map(|node| (node.into(), node)).collect();
+                let nodes: Vec<NodeId> = parse(value)?;
+                client.services = nodes.into_iter().map(|node| (node.into(), node)).collect();
             }
             ("adversary", _) => client.wire = Some(parse(value)?),
             ("attempts", _) => client.retry.attempts_max = Some(parse(value)?),
@@ -122,7 +123,9 @@ impl Describe for Party {
     }
 
     fn boot(realm: &Realm, node: NodeId) -> Self {
-        let (me, mut acceptor, wire) = (node.into(), realm.acceptor.clone(), realm.client.wire);
+        let me = Principal::from(node);
+        let mut acceptor = realm.acceptor.clone();
+        let wire = realm.client.wire;
         if node == realm.client.centre {
             let entry = |requires_proof| Entry { key_version: 1, requires_proof };
             let services = realm.client.services.keys().map(|service| (*service, entry(false)));
@@ -142,7 +145,8 @@ impl Describe for Party {
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         match name {
             "access" => {
-                let (service, mutual) = (arguments.at::<NodeId>(0)?.into(), arguments.get("mutual")?);
+                let service = arguments.at::<NodeId>(0)?.into();
+                let mutual = arguments.get("mutual")?;
                 Ok(Command::Access { service, mutual: mutual.unwrap_or(true) })
             }
             "destroy" => Ok(Command::Destroy),

@@ -13,10 +13,18 @@ pub use crate::released::kerberos::Ledger;
 /// Remembers which authenticators were made and accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
-    made: BTreeSet<(Principal, Principal, Stamp)>,
-    accepted: BTreeMap<(Principal, Principal, Stamp), u64>,
+    made: BTreeSet<AuthenticatorId>,
+    /// How often each was accepted.
+    accepted: BTreeMap<AuthenticatorId, u64>,
     /// The session keys of accepted clients.
     keys: BTreeSet<Key>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct AuthenticatorId {
+    client: Principal,
+    server: Principal,
+    time: Stamp,
 }
 
 /// A property that does not hold, and a sentence.
@@ -33,18 +41,20 @@ impl History {
     pub fn observe(&mut self, event: &Event) -> Result<(), Broken> {
         match *event {
             Event::Made { client, server, time } => {
-                self.made.insert((client, server, time));
+                self.made.insert(AuthenticatorId { client, server, time });
                 Ok(())
             }
             Event::Accepted { server, client, time, session } => {
                 self.keys.insert(session);
-                if !self.made.contains(&(client, server, time)) {
+                let id = AuthenticatorId { client, server, time };
+                if !self.made.contains(&id) {
                     let sentence = format!(
                         "{server:?} accepts {client:?} by an authenticator of {time} that {client:?} never made for it"
                     );
                     return Err(("agreement", sentence));
                 }
-                let count = self.accepted.entry((client, server, time)).or_default();
+
+                let count = self.accepted.entry(id).or_default();
                 *count += 1;
                 if *count > 1 {
                     let sentence = format!(
@@ -70,7 +80,7 @@ impl History {
     /// The client and the authenticator.
     pub fn answered(&self, client: Principal, reply: &Reply) -> Result<(), Broken> {
         let Reply::Authenticated { time, mutual: true, .. } = reply else { return Ok(()) };
-        if self.accepted.keys().any(|(who, _, when)| (who, when) == (&client, time)) {
+        if self.accepted.keys().any(|id| id.client == client && id.time == *time) {
             return Ok(());
         }
         let sentence =

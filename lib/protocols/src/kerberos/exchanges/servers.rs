@@ -20,8 +20,11 @@ pub const SEEN_WRITES_MAX: u64 = 1_024;
 /// The log of an acceptor, with its replay cache if that is durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Log {
+    /// The write that marks this start.
     started: WriteTicket,
+    /// Whether that write is durable. No authenticator is accepted before.
     ready: bool,
+    /// The authenticators that were written since the last checkpoint or start.
     writes: u64,
 }
 
@@ -35,6 +38,12 @@ impl Log {
     ) {
         acceptor.restore(Stamp::now(cx), saved);
         self.started = fx.write(Write::Started);
+    }
+
+    fn confirm(&mut self, durable: WriteTicket) {
+        if durable >= self.started {
+            self.ready = true;
+        }
     }
 
     /// Returns the write that an answer to this authenticator must wait for.
@@ -95,36 +104,55 @@ impl Kdc {
             account
         };
         let mut accounts: BTreeMap<_, _> =
-            principals.iter().map(|(name, it)| (*name, account(*name, *it))).collect();
+            principals.iter().map(|(name, entry)| (*name, account(*name, *entry))).collect();
         let own = account(granting.me, Entry { key_version: granting.key_version, requires_proof: true });
-        accounts.extend([(granting.me, own.clone()), (TICKET_GRANTING, own)]);
+        accounts.insert(granting.me, own.clone());
+        accounts.insert(TICKET_GRANTING, own);
+
         let nested = synod_kerberos::Kdc::new(granting.me, granting.skew, accounts);
         Kdc { principals: principals.len(), nested, wire, granting, log: Log::default() }
     }
 
     fn on_packet(&mut self, cx: &Context<'_>, packet: Packet, fx: &mut Effects<'_, Self>) {
-        let (now, wire, to) = (Stamp::now(cx), self.wire, packet.source);
+        let now = Stamp::now(cx);
+        let wire = self.wire;
+        let to = packet.source;
         let (credentials, signed) = match packet.body {
             Body::AsRequest { client, server, till, nonce, proof } => {
                 (Credentials::Client(client, proof), TgsBody { server, till, nonce })
             }
-            Body::TgsRequest { .. } if !self.log.ready => return fx.note("kerberos.not_ready", 1),
+            Body::TgsRequest { .. } if !self.log.ready => {
+                fx.note("kerberos.not_ready", 1);
+                return;
+            }
             Body::TgsRequest { ticket, authenticator, body } => {
                 (Credentials::Ticket(ticket, authenticator), body)
             }
-            _ => return fx.note("kerberos.nonsense", 1),
+            _ => {
+                fx.note("kerberos.nonsense", 1);
+                return;
+            }
         };
+
         let TgsBody { server, till, nonce } = signed;
         let body = synod_kerberos::Body::new(server, till.since_epoch(), [TYPE].into(), nonce, signed);
-        let (request, mut seen) = (Request::new(credentials, body), None);
-        let remember = &mut |shown: &_| self.granting.remember(now, shown).map(|new| seen = Some(new));
+        let request = Request::new(credentials, body);
+
+        // Only a TGS request has an authenticator, so `seen` tells the two exchanges apart.
+        let mut seen = None;
+        let remember = &mut |shown: &_| {
+            seen = Some(self.granting.remember(now, shown)?);
+            Ok(())
+        };
         match self.nested.answer(now.since_epoch(), &request, &mut || fx.entropy(), remember) {
             Ok(Issued { client, ticket, part, .. }) => {
-                let (body, after) = match seen {
-                    None => (Body::AsReply { client, ticket, part }, WriteTicket(0)),
-                    Some(seen) => {
-                        (Body::TgsReply { client, ticket, part }, self.log.accepted(&self.granting, seen, fx))
-                    }
+                let after = match seen {
+                    None => WriteTicket(0),
+                    Some(seen) => self.log.accepted(&self.granting, seen, fx),
+                };
+                let body = match seen {
+                    None => Body::AsReply { client, ticket, part },
+                    Some(_) => Body::TgsReply { client, ticket, part },
                 };
                 fx.hold(after, |fx| send_packet(wire, cx.me, to, body, fx));
             }
@@ -152,7 +180,7 @@ impl Machine for Kdc {
         match input {
             Input::Start { saved } => self.log.start(cx, &mut self.granting, saved, fx),
             Input::Receive { message, .. } => self.on_packet(cx, message, fx),
-            Input::Durable(ticket) => self.log.ready |= ticket >= self.log.started,
+            Input::Durable(ticket) => self.log.confirm(ticket),
             Input::Command { id, .. } => fx.reply(id, Reply::Busy),
             Input::Fire(_) | Input::Link { .. } => {}
         }
@@ -190,11 +218,14 @@ impl Service {
     fn on_packet(&mut self, cx: &Context<'_>, packet: Packet, fx: &mut Effects<'_, Self>) {
         let Packet { source: to, body: Body::ApRequest { ticket, authenticator, mutual }, .. } = packet
         else {
-            return fx.note("kerberos.nonsense", 1);
+            fx.note("kerberos.nonsense", 1);
+            return;
         };
         if !self.log.ready {
-            return fx.note("kerberos.not_ready", 1);
+            fx.note("kerberos.not_ready", 1);
+            return;
         }
+
         let now = Stamp::now(cx);
         match self.acceptor.accept(now, &ticket, &authenticator, Usage::ApAuthenticator) {
             Err(code) => {
@@ -202,7 +233,9 @@ impl Service {
                 send_packet(self.wire, cx.me, to, Body::Error(code), fx);
             }
             Ok(Accepted { ticket, authenticator }) => {
-                let (client, time, session) = (ticket.client, authenticator.time, ticket.session);
+                let client = ticket.client;
+                let session = ticket.session;
+                let time = authenticator.time;
                 let after = self.log.accepted(&self.acceptor, Seen { time, client }, fx);
                 let accepted = Event::Accepted { server: self.acceptor.me, client, time, session };
                 if self.acceptor.cache == ReplayCache::Durable {
@@ -210,6 +243,7 @@ impl Service {
                 } else {
                     fx.emit(accepted);
                 }
+
                 if mutual {
                     let reply = Body::ApReply { part: Sealed::seal(session, Usage::ApReply, time) };
                     fx.hold(after, |fx| send_packet(self.wire, cx.me, to, reply, fx));
@@ -219,7 +253,7 @@ impl Service {
     }
 
     fn on_durable(&mut self, ticket: WriteTicket, fx: &mut Effects<'_, Self>) {
-        self.log.ready |= ticket >= self.log.started;
+        self.log.confirm(ticket);
         let told = self.pending.iter().take_while(|(after, _)| *after <= ticket).count();
         for (_, event) in self.pending.drain(..told) {
             fx.emit(event);

@@ -105,11 +105,15 @@ const USAGES: [(Usage, general::Usage); 7] = [
 ];
 
 fn own_usage(usage: general::Usage) -> Usage {
-    USAGES.iter().find(|(_, other)| *other == usage).expect("no authenticator here has a subkey").0
+    let pair = USAGES.iter().find(|(_, general)| *general == usage);
+    let (own, _) = pair.expect("no authenticator here has a subkey");
+    *own
 }
 
 pub(super) fn general_usage(usage: Usage) -> general::Usage {
-    USAGES.iter().find(|(own, _)| *own == usage).expect("the table has every usage").1
+    let pair = USAGES.iter().find(|(own, _)| *own == usage);
+    let (_, general) = pair.expect("the table has every usage");
+    *general
 }
 
 pub(super) fn error_code(refusal: Refusal) -> ErrorCode {

@@ -67,22 +67,28 @@ impl Ring {
         Identifier(hash >> (u64::BITS - self.bits))
     }
 
+    /// A number modulo 2^m.
+    fn modulo(self, number: u64) -> u64 {
+        number & (u64::MAX >> (u64::BITS - self.bits))
+    }
+
     /// The clockwise distance from `from` to `to`.
     pub fn distance(self, from: Identifier, to: Identifier) -> u64 {
-        to.0.wrapping_sub(from.0) & (u64::MAX >> (u64::BITS - self.bits))
+        self.modulo(to.0.wrapping_sub(from.0))
     }
 
     /// The start of finger `index` of a node at `from`: `from + 2^index`, with `index` from 0.
     pub fn finger_start(self, from: Identifier, index: u32) -> Identifier {
         assert!(index < self.bits, "expected a finger below {}, found {index}", self.bits);
-        Identifier(from.0.wrapping_add(1 << index) & (u64::MAX >> (u64::BITS - self.bits)))
+        Identifier(self.modulo(from.0.wrapping_add(1 << index)))
     }
 
     /// Whether `middle` is in `(from, to)`. If `from` equals `to` this is the whole ring except
     /// `from`.
     pub fn between(self, from: Identifier, middle: Identifier, to: Identifier) -> bool {
-        let (middle, to) = (self.distance(from, middle), self.distance(from, to));
-        middle > 0 && (to == 0 || middle < to)
+        let offset = self.distance(from, middle);
+        let length = self.distance(from, to);
+        offset > 0 && (length == 0 || offset < length)
     }
 
     /// Whether `middle` is in `(from, to]`, the keys of a node at `to` with its predecessor at

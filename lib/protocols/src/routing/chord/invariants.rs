@@ -99,7 +99,8 @@ impl<'a> Members<'a> {
         match self.each().find(|chord| self.best_successor(chord).is_none()) {
             None => Ok(()),
             Some(chord) => {
-                let (me, list) = (chord.table.me, &chord.table.successors);
+                let me = chord.table.me;
+                let list = &chord.table.successors;
                 let sentence =
                     format!("expected a live successor of {me}, found that all of {} are dead", names(list));
                 Err(RingViolation::at([&me].into_iter().chain(list), sentence))
@@ -110,13 +111,7 @@ impl<'a> Members<'a> {
     /// The principals: members that are not skipped by any extended list (Zave, section 5).
     pub fn principals(&self) -> Vec<Peer> {
         let all: Vec<Peer> = self.each().map(|chord| chord.table.me).collect();
-        let skipped = |peer: &Peer| {
-            self.each().any(|chord| {
-                let (ring, list) = (chord.config.ring, extended(chord));
-                list.windows(2)
-                    .any(|pair| pair[0] != pair[1] && ring.between(pair[0].id, peer.id, pair[1].id))
-            })
-        };
+        let skipped = |peer: &Peer| self.each().any(|chord| skips(chord, peer));
         all.into_iter().filter(|peer| !skipped(peer)).collect()
     }
 
@@ -124,7 +119,8 @@ impl<'a> Members<'a> {
     /// principals if there are fewer.
     pub fn sufficient_principals(&self) -> Result<(), RingViolation> {
         let Some(kept) = self.each().map(|chord| chord.config.successors).max() else { return Ok(()) };
-        let (principals, least) = (self.principals(), (kept + 1).min(self.len()));
+        let principals = self.principals();
+        let least = (kept + 1).min(self.len());
         if principals.len() >= least {
             return Ok(());
         }
@@ -137,12 +133,14 @@ impl<'a> Members<'a> {
     /// once and has no node twice.
     pub fn ordered_lists(&self) -> Result<(), RingViolation> {
         for chord in self.each() {
-            let (ring, list) = (chord.config.ring, extended(chord));
+            let ring = chord.config.ring;
+            let list = extended(chord);
             let alone = list.len() == 2 && list[0] == list[1];
             let places: Vec<u64> =
                 list.iter().map(|peer| ring.distance(chord.table.me.id, peer.id)).collect();
-            if !alone && places.windows(2).any(|pair| pair[0] >= pair[1]) {
-                let (me, found) = (chord.table.me, names(&list[1..]));
+            if !alone && !places.is_sorted_by(|place, next| place < next) {
+                let me = chord.table.me;
+                let found = names(&list[1..]);
                 let sentence = format!("expected the list of {me} in the order of the ring, found {found}");
                 return Err(RingViolation::at(&list, sentence));
             }
@@ -163,9 +161,10 @@ impl<'a> Members<'a> {
             let sentence = format!("expected one ring, found {}: {}", told.len(), told.join(" and "));
             return Err(RingViolation::at(rings.iter().flatten(), sentence));
         }
+
         let Some(cycle) = rings.first() else { return Ok(()) };
         // Beginning at the smallest identifier, the identifiers of an ordered cycle only rise.
-        if cycle.windows(2).any(|pair| pair[0].id >= pair[1].id) {
+        if !cycle.is_sorted_by(|peer, next| peer.id < next.id) {
             let sentence = format!("expected a ring in the order of identifiers, found {}", names(cycle));
             return Err(RingViolation::at(cycle, sentence));
         }
@@ -207,12 +206,14 @@ impl<'a> Members<'a> {
                 expected.push(*me);
             }
             if chord.table.successors != expected {
-                let (expected, found) = (names(&expected), names(&chord.table.successors));
+                let expected = names(&expected);
+                let found = names(&chord.table.successors);
                 return Err(RingViolation::at(
                     [me],
                     format!("expected {me} to be followed by {expected}, found {found}"),
                 ));
             }
+
             let before = all[(index + all.len() - 1) % all.len()];
             if chord.table.predecessor != Some(before) {
                 let found = chord.table.predecessor.map_or(String::from("nobody"), |peer| format!("{peer}"));
@@ -224,15 +225,13 @@ impl<'a> Members<'a> {
 
     /// No key is served by two nodes. Holds while no node crashes.
     pub fn one_owner(&self) -> Result<(), RingViolation> {
-        let ranges: Vec<(&Member<'_>, _)> =
-            self.each().filter_map(|chord| Some((chord, chord.owned_after?))).collect();
-        for (chord, after) in &ranges {
-            let (ring, me) = (chord.config.ring, chord.table.me);
-            let inside = |other: &&(&Member<'_>, _)| {
-                other.0.table.me != me && ring.between(*after, other.0.table.me.id, me.id)
-            };
-            if let Some((other, _)) = ranges.iter().find(inside) {
-                let other = other.table.me;
+        let owners = || self.each().filter(|chord| chord.owned_after.is_some());
+        for chord in self.each() {
+            let Some(after) = chord.owned_after else { continue };
+            let ring = chord.config.ring;
+            let me = chord.table.me;
+            let is_inside = |other: &Peer| *other != me && ring.between(after, other.id, me.id);
+            if let Some(other) = owners().map(|other| other.table.me).find(is_inside) {
                 let key = other.id;
                 let sentence = format!(
                     "expected one owner of key {key}, found {other} and {me}, which serves all after {after}"
@@ -249,7 +248,8 @@ impl<'a> Members<'a> {
         for chord in self.each() {
             let expected = chord.table.predecessor.map(|peer| peer.id);
             if chord.owned_after != expected {
-                let (me, found) = (chord.table.me, chord.owned_after.map(|id| id.0));
+                let me = chord.table.me;
+                let found = chord.owned_after.map(|id| id.0);
                 let expected = expected.map(|id| id.0);
                 let sentence = format!("expected {me} to serve all after {expected:?}, found {found:?}");
                 return Err(RingViolation::at([&me], sentence));
@@ -257,6 +257,12 @@ impl<'a> Members<'a> {
         }
         Ok(())
     }
+}
+
+/// Whether a peer lies between two neighbours in the extended list of a member.
+fn skips(chord: &Member<'_>, peer: &Peer) -> bool {
+    let ring = chord.config.ring;
+    extended(chord).array_windows().any(|[from, to]| from != to && ring.between(from.id, peer.id, to.id))
 }
 
 fn extended(chord: &Member<'_>) -> Vec<Peer> {

@@ -129,16 +129,19 @@ impl Search {
             if self.steps > STEPS_MAX {
                 return Next::Lost;
             }
+
             let alive = |peer: &&Peer| !self.dead.contains(&peer.node);
             if let Some(owner) = advice.successors.iter().find(alive)
                 && self.ring.up_to(advice.from.id, self.key, owner.id)
             {
                 return Next::Found { owner: *owner, predecessor: advice.from };
             }
+
             let to_ask = |peer: &&Peer| alive(peer) && !self.exhausted.contains(&peer.node);
             if let Some(nearer) = advice.preceding.iter().find(to_ask) {
                 return Next::Ask(*nearer);
             }
+
             // All nodes in this advice are dead. Go back to the previous advice, which may name
             // others.
             let from = advice.from;
@@ -153,7 +156,9 @@ impl Search {
     /// Adds the advice of a node. Nodes that are not nearer to the key are ignored, so each step
     /// comes nearer.
     pub fn advised(&mut self, mut advice: Advice) {
-        let (ring, key, from) = (self.ring, self.key, advice.from.id);
+        let ring = self.ring;
+        let key = self.key;
+        let from = advice.from.id;
         advice.preceding.truncate(ALTERNATIVES_MAX);
         advice.preceding.retain(|peer| ring.between(from, peer.id, key));
         self.way.push(advice);

@@ -70,8 +70,10 @@ impl Table {
     }
 
     pub(super) fn forget_finger(&mut self, node: NodeId) {
-        for finger in self.fingers.iter_mut().filter(|finger| finger.is_some_and(|peer| peer.node == node)) {
-            *finger = None;
+        for finger in &mut self.fingers {
+            if finger.is_some_and(|peer| peer.node == node) {
+                *finger = None;
+            }
         }
     }
 
@@ -80,9 +82,11 @@ impl Table {
         let mut others: Vec<Peer> =
             founders.iter().copied().filter(|peer| peer.node != self.me.node).collect();
         others.sort_by_key(|peer| self.ring.distance(self.me.id, peer.id));
+
         self.predecessor = Some(others.last().copied().unwrap_or(self.me));
         let head = others.first().copied().unwrap_or(self.me);
         self.set_successors(head, others.get(1..).unwrap_or_default());
+
         for index in 0..self.ring.bits() {
             let start = self.ring.finger_start(self.me.id, index);
             let nearest = others.iter().find(|peer| self.ring.up_to(self.me.id, start, peer.id));

@@ -115,6 +115,8 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         self.ring = ring;
         self.sum_weights();
         self.passed.clear();
+
+        // Keys stay where they are, unless their node has left or has no weight any more.
         let mut displaced = Vec::new();
         for (key, location) in &self.keys {
             if self.has_weight(location.at) {
@@ -125,6 +127,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
                 displaced.push((key.clone(), location.position));
             }
         }
+
         let m = self.keys.len() as u64;
         for (key, position) in displaced {
             let location = self.keys.remove(&key).expect("the key was just seen");
@@ -132,6 +135,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
             origins.insert(key.clone(), Some(location.at));
             self.place_key(key, position, m, &mut origins);
         }
+
         self.held.retain(|_, keys| !keys.is_empty());
         self.move_surplus(&mut origins);
         self.take_back(&mut origins);
@@ -175,8 +179,8 @@ impl<K: Ord + Clone> BoundedLoads<K> {
     }
 
     fn capacity_of(&self, weight: u32, keys: u64) -> u64 {
-        let share =
-            u128::from(keys) * u128::from(weight) * u128::from(1_000 + u64::from(self.slack.per_thousand));
+        let allowed_per_thousand = 1_000 + u128::from(self.slack.per_thousand);
+        let share = u128::from(keys) * u128::from(weight) * allowed_per_thousand;
         share.div_ceil(1_000 * u128::from(self.weight_sum)) as u64
     }
 
@@ -216,6 +220,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
             full.push(node);
         }
         let at = room.expect("the capacities add up to more than the keys that are placed");
+
         for node in full {
             self.passed.entry(node).or_default().insert(key.clone());
         }
@@ -226,16 +231,17 @@ impl<K: Ord + Clone> BoundedLoads<K> {
     fn remove_key(&mut self, key: &K, origins: &mut Origins<K>) -> Option<KeyLocation> {
         let location = self.keys.remove(key)?;
         origins.entry(key.clone()).or_insert(Some(location.at));
-        self.forget_passed(key, location, |_| true);
+        self.forget_passed(key, location, None);
         self.held.entry(location.at).or_default().remove(key);
         Some(location)
     }
 
-    /// Removes the key from the `passed` sets of the nodes before its own, beginning with the first
-    /// that `which` accepts.
-    fn forget_passed(&mut self, key: &K, location: KeyLocation, which: impl Fn(NodeId) -> bool) {
+    /// Removes the key from the `passed` sets of the nodes before its own, beginning with `first`
+    /// if that is given.
+    fn forget_passed(&mut self, key: &K, location: KeyLocation, first: Option<NodeId>) {
         let walk = self.ring.preference(location.position).take_while(|node| *node != location.at);
-        for node in walk.skip_while(|node| !which(*node)) {
+        let is_before_first = |node: &NodeId| first.is_some_and(|first| *node != first);
+        for node in walk.skip_while(is_before_first) {
             if let Some(keys) = self.passed.get_mut(&node) {
                 keys.remove(key);
             }
@@ -273,9 +279,10 @@ impl<K: Ord + Clone> BoundedLoads<K> {
                 continue;
             }
             let Some(key) = self.passed.get(&node).and_then(|keys| keys.first()).cloned() else { continue };
+
             let location = self.keys[&key];
             origins.entry(key.clone()).or_insert(Some(location.at));
-            self.forget_passed(&key, location, |passed| passed == node);
+            self.forget_passed(&key, location, Some(node));
             self.held.entry(location.at).or_default().remove(&key);
             self.held.entry(node).or_default().insert(key.clone());
             self.keys.insert(key, KeyLocation { at: node, ..location });

@@ -50,7 +50,8 @@ pub fn minimal_movement(before: &HashRing, after: &HashRing) -> Result<(), Strin
 /// No node has more than its capacity (Mirrokni et al., section 1).
 pub fn loads_bounded<K: Ord + Clone>(loads: &BoundedLoads<K>) -> Result<(), String> {
     for (node, _) in loads.ring().members() {
-        let (load, capacity) = (loads.load(node), loads.capacity(node));
+        let load = loads.load(node);
+        let capacity = loads.capacity(node);
         if load > capacity {
             return Err(format!("expected at most {capacity} keys at {node}, found {load}"));
         }

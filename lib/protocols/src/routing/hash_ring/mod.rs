@@ -164,7 +164,8 @@ impl HashRing {
     /// If the node would have more than [`POINTS_OF_NODE_MAX`] points.
     pub fn insert(&mut self, node: NodeId, member: Member) -> Option<Member> {
         let before = self.members.insert(node, member);
-        let (old, new) = (self.points_of(before.map_or(0, |m| m.weight)), self.points_of(member.weight));
+        let old = self.points_of(before.map_or(0, |before| before.weight));
+        let new = self.points_of(member.weight);
         assert!(
             new <= POINTS_OF_NODE_MAX,
             "expected at most {POINTS_OF_NODE_MAX} points of {node}, found {new}"
@@ -218,7 +219,7 @@ impl HashRing {
     /// Each node's share of the ring, between 0 and 1. They add up to 1.
     pub fn shares(&self) -> BTreeMap<NodeId, f64> {
         let mut arcs: BTreeMap<NodeId, u128> = self.members.keys().map(|node| (*node, 0)).collect();
-        for (after, upto, owner) in movement::arcs(self) {
+        for movement::Arc { after, upto, owner } in movement::arcs(self) {
             *arcs.entry(owner).or_default() += movement::length(after, upto);
         }
         arcs.into_iter().map(|(node, arc)| (node, arc as f64 / WHOLE as f64)).collect()

@@ -39,20 +39,26 @@ impl HashRing {
     /// # Panics
     /// If the rings have different seeds.
     pub fn moves_to(&self, next: &HashRing) -> Vec<Move> {
-        let seeds = (self.config.seed, next.config.seed);
-        assert!(seeds.0 == seeds.1, "expected rings of one seed, found {} and {}", seeds.0, seeds.1);
+        let seed = self.config.seed;
+        let next_seed = next.config.seed;
+        assert!(seed == next_seed, "expected rings of one seed, found {seed} and {next_seed}");
+
         let mut ends: Vec<u64> =
             self.points.iter().chain(&next.points).map(|(position, _)| *position).collect();
         ends.sort_unstable();
         ends.dedup();
+
         let mut moves: Vec<Move> = Vec::new();
         let Some(mut after) = ends.last().copied() else { return moves };
         for upto in ends {
-            let (from, to) = (self.owner(upto), next.owner(upto));
-            match moves.last_mut() {
-                _ if from == to => {}
-                Some(last) if (last.upto, last.from, last.to) == (after, from, to) => last.upto = upto,
-                _ => moves.push(Move { after, upto, from, to }),
+            let from = self.owner(upto);
+            let to = next.owner(upto);
+            if from != to {
+                let is_continued = |last: &Move| last.upto == after && last.from == from && last.to == to;
+                match moves.last_mut() {
+                    Some(last) if is_continued(last) => last.upto = upto,
+                    _ => moves.push(Move { after, upto, from, to }),
+                }
             }
             after = upto;
         }
@@ -60,18 +66,26 @@ impl HashRing {
     }
 }
 
-/// The ranges of the ring with their owners: after, up to, owner.
-pub(super) fn arcs(ring: &HashRing) -> impl Iterator<Item = (u64, u64, NodeId)> + '_ {
-    let last = ring.points.last().map(|(position, _)| *position);
-    let mut after = last;
-    let mut first = true;
-    ring.points.iter().filter_map(move |(upto, node)| {
-        let before = after.replace(*upto)?;
+/// The range of positions that one point gives to its node.
+pub(super) struct Arc {
+    pub after: u64,
+    pub upto: u64,
+    pub owner: NodeId,
+}
+
+/// The ranges of the ring with their owners.
+pub(super) fn arcs(ring: &HashRing) -> Vec<Arc> {
+    let mut arcs = Vec::new();
+    let Some(&(mut after, _)) = ring.points.last() else { return arcs };
+    for &(upto, owner) in &ring.points {
         // A second node at the same position owns nothing there.
-        let shadowed = before == *upto && !first;
-        first = false;
-        (!shadowed).then_some((before, *upto, *node))
-    })
+        let is_shadowed = after == upto && !arcs.is_empty();
+        if !is_shadowed {
+            arcs.push(Arc { after, upto, owner });
+        }
+        after = upto;
+    }
+    arcs
 }
 
 /// The number of positions in a range. A range that ends where it begins is the whole ring.

@@ -16,8 +16,8 @@ impl HashRing {
         let mut passed: Vec<NodeId> = Vec::new();
         let owning = self.members.values().filter(|member| member.weight > 0).count();
         for (_, node) in self.walk(position) {
-            // Every node was seen: stop.
-            if chosen.len() == count || chosen.len() + passed.len() == owning {
+            let has_seen_all = chosen.len() + passed.len() == owning;
+            if chosen.len() == count || has_seen_all {
                 break;
             }
             if chosen.contains(&node) || passed.contains(&node) {
@@ -31,6 +31,7 @@ impl HashRing {
                 chosen.push(node);
             }
         }
+
         let missing = count - chosen.len();
         chosen.extend(passed.into_iter().take(missing));
         chosen
@@ -40,11 +41,11 @@ impl HashRing {
     pub fn preference(&self, position: u64) -> impl Iterator<Item = NodeId> + '_ {
         let mut seen: Vec<NodeId> = Vec::new();
         self.walk(position).filter_map(move |(_, node)| {
-            let new = !seen.contains(&node);
-            if new {
-                seen.push(node);
+            if seen.contains(&node) {
+                return None;
             }
-            new.then_some(node)
+            seen.push(node);
+            Some(node)
         })
     }
 }

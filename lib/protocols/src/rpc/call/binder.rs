@@ -15,7 +15,14 @@ pub const INTERFACES_MAX: usize = 1_024;
 /// Records durably which server serves which interface, and answers the imports of clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Binder {
-    bindings: BTreeMap<Interface, (Binding, Ticket)>,
+    bindings: BTreeMap<Interface, Entry>,
+}
+
+/// The server of an interface, and the write that answers about it must wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Entry {
+    binding: Binding,
+    ticket: Ticket,
 }
 
 impl Binder {
@@ -33,22 +40,37 @@ impl Binder {
     ) {
         let binding = Binding { server: from, incarnation };
         let known = self.bindings.get(&interface).copied();
-        let life =
-            known.filter(|(known, _)| known.server == from).map_or(0, |(known, _)| known.incarnation.0);
-        if incarnation.0 > credible_max(life) {
-            return fx.note("rpc.nonsense", 1);
+        let known_incarnation = match known {
+            Some(known) if known.binding.server == from => known.binding.incarnation,
+            _ => Incarnation(0),
+        };
+        if incarnation.0 > credible_max(known_incarnation.0) {
+            fx.note("rpc.nonsense", 1);
+            return;
         }
+
         let ticket = match known {
-            Some((known, ticket)) if known == binding => ticket,
+            Some(known) if known.binding == binding => known.ticket,
             // A delayed export of an earlier incarnation.
-            Some((known, _)) if known.server == from && known.incarnation > incarnation => {
-                return fx.note("rpc.stale_export", 1);
+            Some(_) if known_incarnation > incarnation => {
+                fx.note("rpc.stale_export", 1);
+                return;
             }
-            None if self.bindings.len() >= INTERFACES_MAX => return fx.note("rpc.binder_full", 1),
+            None if self.bindings.len() >= INTERFACES_MAX => {
+                fx.note("rpc.binder_full", 1);
+                return;
+            }
             _ => fx.write(Write::Bound(interface, binding)),
         };
-        self.bindings.insert(interface, (binding, ticket));
+        self.bindings.insert(interface, Entry { binding, ticket });
         fx.hold(ticket, |fx| fx.send(from, Message::Exported(interface, incarnation)));
+    }
+
+    fn import(&self, from: NodeId, interface: Interface, fx: &mut Effects<'_, Self>) {
+        let entry = self.bindings.get(&interface);
+        let binding = entry.map(|entry| entry.binding);
+        let ticket = entry.map_or(Ticket(0), |entry| entry.ticket);
+        fx.hold(ticket, |fx| fx.send(from, Message::Imported(interface, binding)));
     }
 }
 
@@ -69,20 +91,14 @@ impl Machine for Binder {
             Input::Start { saved } => {
                 for write in saved {
                     if let Write::Bound(interface, binding) = write {
-                        self.bindings.insert(interface, (binding, Ticket(0)));
+                        self.bindings.insert(interface, Entry { binding, ticket: Ticket(0) });
                     }
                 }
             }
             Input::Receive { from, message: Message::Export(interface, incarnation) } => {
                 self.export(from, interface, incarnation, fx);
             }
-            Input::Receive { from, message: Message::Import(interface) } => {
-                let (binding, ticket) = self
-                    .bindings
-                    .get(&interface)
-                    .map_or((None, Ticket(0)), |(binding, ticket)| (Some(*binding), *ticket));
-                fx.hold(ticket, |fx| fx.send(from, Message::Imported(interface, binding)));
-            }
+            Input::Receive { from, message: Message::Import(interface) } => self.import(from, interface, fx),
             Input::Command { id, .. } => {
                 fx.reply(id, Reply::Failed { call: None, failure: Failure::NotBound })
             }
@@ -92,7 +108,7 @@ impl Machine for Binder {
     }
 
     fn inspect(&self, view: &mut View) {
-        for (interface, (binding, _)) in &self.bindings {
+        for (interface, Entry { binding, .. }) in &self.bindings {
             view.show(&alloc::format!("interface {}", interface.0), binding);
         }
     }

@@ -49,6 +49,7 @@ pub struct Client {
     /// crash.
     unsynced_answers: BTreeMap<Ticket, CallId>,
     next_sequence: u64,
+    /// The records of calls since the log was last rewritten, or since the start.
     writes: u64,
 }
 
@@ -112,10 +113,12 @@ impl Client {
                 _ => {}
             }
         }
+
         self.incarnation.0 += 1;
         self.started = fx.write(Write::Incarnation(self.incarnation));
         for (call, Recorded { procedure, arguments, .. }) in recorded {
-            let (semantics, recorded) = (Semantics::ExactlyOnce, Ticket(0));
+            let semantics = Semantics::ExactlyOnce;
+            let recorded = Ticket(0);
             let open =
                 Open { client: None, semantics, procedure, arguments, attempts: 0, bound: None, recorded };
             self.open.insert(call, open);
@@ -129,12 +132,15 @@ impl Client {
         let Command::Call { procedure, arguments, semantics } = command;
         let fail = |failure| Reply::Failed { call: None, failure };
         if self.open.len() >= OPEN_CALLS_MAX {
-            return fx.reply(id, fail(Failure::TooManyOpen));
+            fx.reply(id, fail(Failure::TooManyOpen));
+            return;
         }
         let Ok(arguments) = marshal(&arguments) else {
-            return fx.reply(id, fail(Failure::TooLarge));
+            fx.reply(id, fail(Failure::TooLarge));
+            return;
         };
         fx.note("rpc.client_stub.marshal_bytes", arguments.len() as u64);
+
         let activity = Activity { client: self.me, incarnation: self.incarnation };
         let call = CallId { activity, sequence: self.next_sequence };
         self.next_sequence += 1;
@@ -143,6 +149,7 @@ impl Client {
             recorded = fx.write(Write::Called(Recorded { call, procedure, arguments: arguments.clone() }));
             self.writes += 1;
         }
+
         let client = Some(id);
         let open = Open { client, semantics, procedure, arguments, attempts: 0, bound: None, recorded };
         self.open.insert(call, open);
@@ -155,13 +162,15 @@ impl Client {
 
     /// Sends a call, for the first time or again.
     fn transmit(&mut self, call: CallId, fx: &mut Effects<'_, Self>) {
-        let (closed, oldest) = (self.first_not_closed(call.activity), self.oldest_open());
+        let closed = self.first_not_closed(call.activity);
+        let oldest = self.oldest_open();
         let Some(binding) = self.binding else { return };
         let Some(open) = self.open.get_mut(&call) else { return };
         open.attempts += 1;
         if open.attempts > 1 {
             fx.note("rpc.retransmitted", 1);
         }
+
         let bound = *open.bound.get_or_insert(binding);
         let to = if open.semantics == Semantics::AtMostOnce { bound } else { binding };
         let request = Request {
@@ -174,6 +183,7 @@ impl Client {
             arguments: open.arguments.clone(),
         };
         fx.hold(self.started.max(open.recorded), |fx| fx.send(to.server, Message::Request(request)));
+
         let wait = match open.semantics {
             Semantics::Maybe => self.config.retry.wait(1),
             Semantics::ExactlyOnce => {
@@ -211,11 +221,11 @@ impl Client {
             Semantics::ExactlyOnce => true,
         };
         if !goes_on {
-            return self.fail(call, Failure::Unknown, fx);
+            self.fail(call, Failure::Unknown, fx);
+            return;
         }
         if open.attempts.is_multiple_of(ATTEMPTS_BEFORE_BINDER) {
-            let (started, question) = (self.started, Message::Import(self.config.interface));
-            fx.hold(started, |fx| fx.send(self.config.binder, question));
+            self.send_import(fx);
         }
         self.transmit(call, fx);
     }
@@ -223,7 +233,8 @@ impl Client {
     fn on_response(&mut self, call: CallId, results: &[u8], fx: &mut Effects<'_, Self>) {
         let bytes = results.len() as u64;
         let Ok(results) = unmarshal(results) else {
-            return fx.note("rpc.nonsense", 1);
+            fx.note("rpc.nonsense", 1);
+            return;
         };
         let Some(open) = self.close(call, fx) else { return };
         fx.note("rpc.client_stub.unmarshal_bytes", bytes);
@@ -238,7 +249,9 @@ impl Client {
         match refusal {
             Refusal::Stale(incarnation) => {
                 // The server itself knows its incarnation best.
-                if let Some(binding) = self.binding.as_mut().filter(|binding| binding.server == from) {
+                if let Some(binding) = &mut self.binding
+                    && binding.server == from
+                {
                     binding.incarnation = incarnation;
                 }
                 if open.semantics == Semantics::AtMostOnce {
@@ -263,7 +276,8 @@ impl Client {
         let open = self.open.remove(&call)?;
         fx.disarm(Timer::Retry(call));
         if open.semantics == Semantics::ExactlyOnce {
-            self.unsynced_answers.insert(fx.write(Write::Answered(call)), call);
+            let ticket = fx.write(Write::Answered(call));
+            self.unsynced_answers.insert(ticket, call);
             self.writes += 1;
             self.compact(fx);
         }
@@ -289,12 +303,16 @@ impl Client {
 
     fn ask_binder(&mut self, fx: &mut Effects<'_, Self>) {
         self.binder_attempts += 1;
-        let (binder, question) = (self.config.binder, Message::Import(self.config.interface));
-        fx.hold(self.started, |fx| fx.send(binder, question));
+        self.send_import(fx);
         let patient = RetryPolicy { attempts_max: None, ..self.config.retry };
         if let Some(wait) = patient.wait(self.binder_attempts) {
             fx.arm(Timer::Bind, wait);
         }
+    }
+
+    fn send_import(&self, fx: &mut Effects<'_, Self>) {
+        let import = Message::Import(self.config.interface);
+        fx.hold(self.started, |fx| fx.send(self.config.binder, import));
     }
 
     fn on_bind_timer(&mut self, fx: &mut Effects<'_, Self>) {
@@ -323,7 +341,9 @@ impl Client {
         if known.is_none_or(|known| known.incarnation < binding.incarnation) {
             self.binding = Some(binding);
         }
-        if core::mem::take(&mut self.binder_attempts) > 0 {
+
+        if self.binder_attempts > 0 {
+            self.binder_attempts = 0;
             fx.disarm(Timer::Bind);
             let waiting: Vec<CallId> =
                 self.open.iter().filter(|(_, open)| open.attempts == 0).map(|(call, _)| *call).collect();

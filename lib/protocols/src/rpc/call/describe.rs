@@ -95,7 +95,8 @@ impl Describe for Party<Ledger> {
             }
             Party::Server(server) => {
                 let postings = server.service().postings().map(|(number, count)| format!("{number}×{count}"));
-                let (ledger, results) = (postings.collect::<Vec<_>>().join(" "), server.remembered_results());
+                let ledger = postings.collect::<Vec<_>>().join(" ");
+                let results = server.remembered_results();
                 format!(
                     "server in {:?}, ledger [{ledger}], {results} results remembered",
                     server.incarnation()
@@ -136,8 +137,10 @@ impl FromText for Semantics {
 
 /// The values of a marshaled list: `(1 "a")`.
 fn marshaled(bytes: &[u8]) -> String {
-    unmarshal(bytes)
-        .map_or_else(|_| format!("({} bytes)", bytes.len()), |values| format!("({})", few(&values, 3)))
+    match unmarshal(bytes) {
+        Ok(values) => format!("({})", few(&values, 3)),
+        Err(_) => format!("({} bytes)", bytes.len()),
+    }
 }
 
 messages! {

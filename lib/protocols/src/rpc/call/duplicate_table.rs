@@ -22,6 +22,7 @@ pub(super) struct DuplicateTable {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Record {
+    /// The client needs no results of calls below this number.
     closed: u64,
     results: BTreeMap<u64, Kept>,
 }

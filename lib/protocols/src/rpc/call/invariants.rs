@@ -50,16 +50,17 @@ impl Executions {
     fn executed(&mut self, server: NodeId, call: CallId, semantics: Semantics) -> Result<(), Broken> {
         let count = self.executed.entry(call).or_default();
         *count += 1;
-        let held = match semantics {
+        let allows_only_one = match semantics {
             Semantics::AtMostOnce => true,
             Semantics::Maybe => self.holds_maybe || self.holds_all,
             Semantics::AtLeastOnce | Semantics::ExactlyOnce => self.holds_all,
         };
-        if *count > 1 && held {
+        if *count > 1 && allows_only_one {
             let sentence =
                 format!("expected {call} to be executed at most once, found execution {count} of it");
             return Err(("at most once", sentence));
         }
+
         let newest = self.heard.get(&(server, call.activity.client));
         match newest {
             Some(newest) if *newest > call.activity.incarnation && semantics != Semantics::ExactlyOnce => {

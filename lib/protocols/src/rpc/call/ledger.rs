@@ -17,8 +17,13 @@ pub struct Ledger {
 synod_machine::words! {
     Ledger {
         Self { postings } if postings.is_empty() => "no postings";
-        Self { postings } => "{}", postings.iter().map(|(number, count)| alloc::format!("{number}×{count}")).collect::<alloc::vec::Vec<_>>().join(" ");
+        Self { postings } => "{}", postings_text(postings);
     }
+}
+
+fn postings_text(postings: &BTreeMap<i64, u64>) -> alloc::string::String {
+    let texts: Vec<_> = postings.iter().map(|(number, count)| alloc::format!("{number}×{count}")).collect();
+    texts.join(" ")
 }
 
 /// Procedure: posts the number in its argument, and returns the number of postings.
@@ -61,24 +66,23 @@ impl Service for Ledger {
     }
 
     fn save(&self) -> Bytes {
-        let postings = self.postings.iter();
-        let values: Vec<Value> = postings
-            .flat_map(|(number, count)| [*number, i64::try_from(*count).unwrap_or(i64::MAX)])
-            .map(Value::Integer)
-            .collect();
+        let mut values = Vec::new();
+        for (number, count) in &self.postings {
+            values.push(Value::Integer(*number));
+            values.push(Value::Integer(i64::try_from(*count).unwrap_or(i64::MAX)));
+        }
         marshal(&values).expect("the size of a ledger is limited")
     }
 
     fn restore(&mut self, saved: &Bytes) {
         let values = unmarshal(saved).expect("a ledger restores only its own output");
         let (pairs, _) = values.as_chunks::<2>();
-        self.postings = pairs
-            .iter()
-            .filter_map(|pair| match pair {
-                [Value::Integer(number), Value::Integer(count)] => Some((*number, count.unsigned_abs())),
-                _ => None,
-            })
-            .collect();
+        self.postings.clear();
+        for pair in pairs {
+            if let [Value::Integer(number), Value::Integer(count)] = pair {
+                self.postings.insert(*number, count.unsigned_abs());
+            }
+        }
     }
 }
 

@@ -19,6 +19,14 @@ pub const MARSHALED_BYTES_MAX: usize = 1 << 20;
 /// The highest number of values in a list.
 pub const VALUES_MAX: usize = 1_024;
 
+/// The discriminants of the union that carries a [`Value`].
+const INTEGER: usize = 0;
+const TEXT: usize = 1;
+const OPAQUE: usize = 2;
+
+/// Every item takes a multiple of this many bytes.
+const UNIT_BYTES: usize = 4;
+
 /// An argument or a result.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Value {
@@ -44,11 +52,11 @@ pub fn marshal(values: &[Value]) -> Result<Bytes, MarshalError> {
     for value in values {
         match value {
             Value::Integer(number) => {
-                put_number(&mut out, 0);
+                put_number(&mut out, INTEGER);
                 out.extend_from_slice(&number.to_be_bytes());
             }
-            Value::Text(text) => put_opaque(&mut out, 1, text.as_bytes()),
-            Value::Opaque(bytes) => put_opaque(&mut out, 2, bytes),
+            Value::Text(text) => put_opaque(&mut out, TEXT, text.as_bytes()),
+            Value::Opaque(bytes) => put_opaque(&mut out, OPAQUE, bytes),
         }
         if out.len() > MARSHALED_BYTES_MAX {
             return Err(MarshalError::TooLong);
@@ -85,9 +93,11 @@ fn put_number(out: &mut Vec<u8>, number: usize) {
 
 fn put_opaque(out: &mut Vec<u8>, arm: usize, bytes: &[u8]) {
     put_number(out, arm);
-    put_number(out, bytes.len().min(MARSHALED_BYTES_MAX));
-    out.extend_from_slice(&bytes[..bytes.len().min(MARSHALED_BYTES_MAX)]);
-    out.resize(out.len().next_multiple_of(4), 0);
+    // A value that is cut here still makes the list too long, so `marshal` refuses it.
+    let length = bytes.len().min(MARSHALED_BYTES_MAX);
+    put_number(out, length);
+    out.extend_from_slice(&bytes[..length]);
+    out.resize(out.len().next_multiple_of(UNIT_BYTES), 0);
 }
 
 struct Rest<'a> {
@@ -104,14 +114,15 @@ impl<'a> Rest<'a> {
     }
 
     fn number(&mut self) -> Result<usize, MarshalError> {
-        let bytes = self.take(4)?;
+        let bytes = self.take(UNIT_BYTES)?;
         Ok(bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))
     }
 
     fn opaque(&mut self) -> Result<&'a [u8], MarshalError> {
-        let (length, at) = (self.number()?, self.at);
+        let length = self.number()?;
+        let at = self.at;
         let bytes = self.take(length)?;
-        let padding = self.take(length.next_multiple_of(4) - length)?;
+        let padding = self.take(length.next_multiple_of(UNIT_BYTES) - length)?;
         if padding.iter().any(|byte| *byte != 0) {
             Err(MarshalError::Garbage(at + length))
         } else {
@@ -122,15 +133,15 @@ impl<'a> Rest<'a> {
     fn value(&mut self) -> Result<Value, MarshalError> {
         let at = self.at;
         match self.number()? {
-            0 => {
-                let bytes = self.take(8)?;
+            INTEGER => {
+                let bytes = self.take(size_of::<i64>())?;
                 Ok(Value::Integer(bytes.iter().fold(0, |number, byte| number << 8 | i64::from(*byte))))
             }
-            1 => {
+            TEXT => {
                 let text = core::str::from_utf8(self.opaque()?).map_err(|_| MarshalError::Garbage(at))?;
                 Ok(Value::Text(String::from(text)))
             }
-            2 => Ok(Value::Opaque(Bytes::copy_from_slice(self.opaque()?))),
+            OPAQUE => Ok(Value::Opaque(Bytes::copy_from_slice(self.opaque()?))),
             _ => Err(MarshalError::Garbage(at)),
         }
     }

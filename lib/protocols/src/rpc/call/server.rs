@@ -101,16 +101,23 @@ pub struct Server<S> {
     config: ServerConfig,
     service: S,
     incarnation: Incarnation,
+    /// The write of this incarnation.
     started: Ticket,
     /// Whether this incarnation is durable, so that calls are accepted.
     ready: bool,
+    /// Whether the binder has confirmed the export of this incarnation.
     exported: bool,
     binder_attempts: u32,
+    /// The calls that are being executed, by the number of their [`Timer::Execute`].
     running: BTreeMap<u64, Request>,
     next_run: u64,
+    /// The table of at-most-once calls, which a crash loses.
     volatile: DuplicateTable,
+    /// The table of exactly-once calls, which is restored from the log.
     durable: DuplicateTable,
+    /// The newest incarnation of each client that it has seen.
     newest: BTreeMap<NodeId, Incarnation>,
+    /// The calls that were recorded since the last checkpoint or start.
     writes: u64,
 }
 
@@ -168,6 +175,7 @@ impl<S: Service> Server<S> {
                 _ => {}
             }
         }
+
         if !self.config.recovers_table {
             self.durable = DuplicateTable::default();
         }
@@ -178,9 +186,8 @@ impl<S: Service> Server<S> {
 
     fn export(&mut self, fx: &mut Effects<'_, Self>) {
         self.binder_attempts += 1;
-        let (binder, message) =
-            (self.config.binder, Message::Export(self.config.interface, self.incarnation));
-        fx.hold(self.started, |fx| fx.send(binder, message));
+        let export = Message::Export(self.config.interface, self.incarnation);
+        fx.hold(self.started, |fx| fx.send(self.config.binder, export));
         let patient = RetryPolicy { attempts_max: None, ..self.config.retry };
         if let Some(wait) = patient.wait(self.binder_attempts) {
             fx.arm(Timer::Bind, wait);
@@ -188,7 +195,7 @@ impl<S: Service> Server<S> {
     }
 
     fn on_request(&mut self, from: NodeId, request: Request, fx: &mut Effects<'_, Self>) {
-        let (call, semantics) = (request.call, request.semantics);
+        let Request { call, semantics, .. } = request;
         // An open call must not be below the closed ones, and its incarnation not before the
         // oldest. Incarnations that are too high are invalid, since no higher ones would be left.
         let newest = self.newest.get(&from).copied().unwrap_or_default();
@@ -196,21 +203,28 @@ impl<S: Service> Server<S> {
             && request.oldest <= call.activity.incarnation
             && call.activity.incarnation.0 <= credible_max(newest.0);
         if call.activity.client != from || !is_sensible {
-            return fx.note("rpc.nonsense", 1);
+            fx.note("rpc.nonsense", 1);
+            return;
         }
         if !self.ready {
-            return fx.note("rpc.not_ready", 1);
+            fx.note("rpc.not_ready", 1);
+            return;
         }
+
         let refuse = |refusal, fx: &mut Effects<'_, Self>| fx.send(from, Message::Refused { call, refusal });
         let is_stale = semantics == Semantics::AtMostOnce && request.server != self.incarnation;
         if is_stale && self.config.checks_incarnation {
-            return refuse(Refusal::Stale(self.incarnation), fx);
+            refuse(Refusal::Stale(self.incarnation), fx);
+            return;
         }
+
         self.check_incarnation(call.activity, fx);
         let is_orphan = self.newest.get(&from).is_some_and(|newest| call.activity.incarnation < *newest);
         if is_orphan && self.config.orphans == Orphans::Reincarnation && semantics != Semantics::ExactlyOnce {
-            return refuse(Refusal::Orphan, fx);
+            refuse(Refusal::Orphan, fx);
+            return;
         }
+
         let full = self.running.len() >= RUNNING_MAX
             || self.volatile.activities() + self.durable.activities() >= ACTIVITIES_MAX;
         match self.look_up(&request, fx) {
@@ -220,16 +234,12 @@ impl<S: Service> Server<S> {
                 fx.hold(kept.ticket, |fx| fx.send(from, response));
             }
             Known::Closed => fx.note("rpc.duplicate_dropped", 1),
-            Known::Nothing if self.recognizes(semantics) && self.is_running(call) => {
+            Known::Nothing if recognizes_repetitions(semantics) && self.is_running(call) => {
                 fx.send(from, Message::Working { call });
             }
             Known::Nothing if full => refuse(Refusal::Busy, fx),
             Known::Nothing => self.begin(request, fx),
         }
-    }
-
-    fn recognizes(&self, semantics: Semantics) -> bool {
-        matches!(semantics, Semantics::AtMostOnce | Semantics::ExactlyOnce)
     }
 
     fn is_running(&self, call: CallId) -> bool {
@@ -265,6 +275,7 @@ impl<S: Service> Server<S> {
         if self.config.orphans == Orphans::Leave {
             return;
         }
+
         let is_orphan = |request: &Request| {
             request.call.activity.client == activity.client
                 && request.call.activity.incarnation < activity.incarnation
@@ -282,7 +293,8 @@ impl<S: Service> Server<S> {
 
     fn begin(&mut self, request: Request, fx: &mut Effects<'_, Self>) {
         if *self.config.execution.end() == Duration::ZERO {
-            return self.execute(&request, fx);
+            self.execute(&request, fx);
+            return;
         }
         let run = self.next_run;
         self.next_run += 1;
@@ -291,17 +303,22 @@ impl<S: Service> Server<S> {
     }
 
     fn execute(&mut self, request: &Request, fx: &mut Effects<'_, Self>) {
-        let (call, semantics, to) = (request.call, request.semantics, request.call.activity.client);
+        let Request { call, semantics, .. } = *request;
+        let to = call.activity.client;
         let Ok(arguments) = unmarshal(&request.arguments) else {
-            return fx.send(to, Message::Refused { call, refusal: Refusal::Garbage });
+            fx.send(to, Message::Refused { call, refusal: Refusal::Garbage });
+            return;
         };
         fx.note("rpc.server_stub.unmarshal_bytes", request.arguments.len() as u64);
         let Some(results) = self.service.call(request.procedure, &arguments) else {
-            return fx.send(to, Message::Refused { call, refusal: Refusal::NoSuchProcedure });
+            fx.send(to, Message::Refused { call, refusal: Refusal::NoSuchProcedure });
+            return;
         };
+
         fx.emit(Event::Executed { call, semantics });
         let results = marshaled(&results);
         fx.note("rpc.server_stub.marshal_bytes", results.len() as u64);
+
         let mut ticket = Ticket(0);
         match semantics {
             Semantics::Maybe | Semantics::AtLeastOnce => {}
@@ -321,7 +338,9 @@ impl<S: Service> Server<S> {
             return;
         }
         self.writes = 0;
-        let (incarnation, service, table) = (self.incarnation, self.service.save(), self.durable.save());
+        let incarnation = self.incarnation;
+        let service = self.service.save();
+        let table = self.durable.save();
         let ticket = fx.write(Write::Base { incarnation, service, table });
         fx.forget(ticket);
     }
@@ -334,11 +353,16 @@ impl<S: Service> Server<S> {
 
     fn expire(&mut self, activity: Activity, fx: &mut Effects<'_, Self>) {
         if self.running.values().any(|request| request.call.activity == activity) {
-            return self.arm_expiry(activity, fx);
+            self.arm_expiry(activity, fx);
+            return;
         }
         self.volatile.expire(activity);
         fx.note("rpc.activity_expired", 1);
     }
+}
+
+fn recognizes_repetitions(semantics: Semantics) -> bool {
+    matches!(semantics, Semantics::AtMostOnce | Semantics::ExactlyOnce)
 }
 
 fn marshaled(results: &[Value]) -> Bytes {
@@ -362,8 +386,11 @@ impl<S: Service> Machine for Server<S> {
             Input::Start { saved } => self.start(saved, fx),
             Input::Receive { from, message: Message::Request(request) } => self.on_request(from, request, fx),
             Input::Receive { from, message: Message::Exported(interface, incarnation) } => {
-                let ours = (self.config.binder, self.config.interface, self.incarnation);
-                if (from, interface, incarnation) == ours && !core::mem::replace(&mut self.exported, true) {
+                let is_ours = from == self.config.binder
+                    && interface == self.config.interface
+                    && incarnation == self.incarnation;
+                if is_ours && !self.exported {
+                    self.exported = true;
                     fx.disarm(Timer::Bind);
                 }
             }
@@ -374,7 +401,11 @@ impl<S: Service> Machine for Server<S> {
             }
             Input::Fire(Timer::Expire(activity)) => self.expire(activity, fx),
             Input::Fire(Timer::Bind) if !self.exported => self.export(fx),
-            Input::Durable(ticket) => self.ready |= ticket >= self.started,
+            Input::Durable(ticket) => {
+                if ticket >= self.started {
+                    self.ready = true;
+                }
+            }
             // A server makes no calls.
             Input::Command { id, .. } => {
                 fx.reply(id, Reply::Failed { call: None, failure: Failure::NotBound })

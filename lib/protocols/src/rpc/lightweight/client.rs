@@ -17,10 +17,22 @@ pub(super) struct Client {
     binding: Option<Binding>,
     is_importing: bool,
     calls_made: u64,
-    /// The arguments of calls that have no A-stack yet, oldest first.
-    waiting: VecDeque<(RequestId, u64)>,
+    /// The calls that have no A-stack yet, oldest first.
+    waiting: VecDeque<Waiting>,
     /// The calls whose threads are in other domains.
-    open: BTreeMap<Call, (RequestId, Stack)>,
+    open: BTreeMap<Call, Open>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Waiting {
+    id: RequestId,
+    value: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Open {
+    id: RequestId,
+    stack: Stack,
 }
 
 impl Client {
@@ -30,14 +42,14 @@ impl Client {
                 fx.reply(id, Reply::Failed(Failure::TooManyWaiting));
             }
             Command::Call(value) => {
-                self.waiting.push_back((id, value));
+                self.waiting.push_back(Waiting { id, value });
                 self.proceed(config, fx);
                 if self.binding.is_some() && !self.waiting.is_empty() {
                     fx.note("lrpc.waited", 1);
                 }
             }
             Command::Overwrite(value) => match self.open.values().next_back() {
-                Some((_, stack)) if config.transport == Transport::Lrpc => {
+                Some(Open { stack, .. }) if config.transport == Transport::Lrpc => {
                     fx.send(SERVER, Message::Store { stack: *stack, value });
                     fx.reply(id, Reply::Done);
                 }
@@ -50,16 +62,19 @@ impl Client {
 
     pub(super) fn receive(&mut self, config: &Config, message: Message, fx: &mut Fx<'_>) {
         match message {
-            Message::Bound(binding) => (self.binding, self.is_importing) = (Some(binding), false),
+            Message::Bound(binding) => {
+                self.binding = Some(binding);
+                self.is_importing = false;
+            }
             Message::Resume { call, results } => {
-                let Some((id, _)) = self.open.remove(&call) else { return };
+                let Some(Open { id, .. }) = self.open.remove(&call) else { return };
                 let results = results.copied(CopyOperation::ToClient, fx);
                 fx.reply(id, Reply::Returned { value: results.value(), copies: results.copies });
             }
             Message::Raise { call, failure } => {
-                let Some((id, stack)) = self.open.remove(&call) else { return };
-                if failure != Failure::InvalidStack {
-                    self.binding.take_if(|binding| *binding == stack.binding);
+                let Some(Open { id, stack }) = self.open.remove(&call) else { return };
+                if failure != Failure::InvalidStack && self.binding == Some(stack.binding) {
+                    self.binding = None;
                 }
                 fx.reply(id, Reply::Failed(failure));
             }
@@ -71,24 +86,25 @@ impl Client {
     /// Starts as many waiting calls as there are free A-stacks, or imports the interface first.
     fn proceed(&mut self, config: &Config, fx: &mut Fx<'_>) {
         let Some(binding) = self.binding else {
-            if !self.waiting.is_empty() && !core::mem::replace(&mut self.is_importing, true) {
+            if !self.waiting.is_empty() && !self.is_importing {
+                self.is_importing = true;
                 fx.send(KERNEL, Message::Import);
             }
             return;
         };
         for stack in (0..config.stacks).map(|index| Stack { binding, index }) {
-            if self.open.values().all(|(_, used)| *used != stack)
-                && let Some((id, value)) = self.waiting.pop_front()
-            {
+            let is_free = self.open.values().all(|open| open.stack != stack);
+            if is_free && let Some(Waiting { id, value }) = self.waiting.pop_front() {
                 self.trap(config, id, stack, value, fx);
             }
         }
     }
 
+    /// Copies the arguments onto the A-stack, and enters the kernel (rule 2).
     fn trap(&mut self, config: &Config, id: RequestId, stack: Stack, value: u64, fx: &mut Fx<'_>) {
         self.calls_made += 1;
         let call = Call(self.calls_made);
-        self.open.insert(call, (id, stack));
+        self.open.insert(call, Open { id, stack });
         let arguments = Payload::of(value, config.bytes).copied(CopyOperation::FromClient, fx);
         fx.send(KERNEL, Message::Trap { call, stack, arguments });
     }

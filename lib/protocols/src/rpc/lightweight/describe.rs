@@ -69,7 +69,9 @@ impl Describe for Domain {
 
     fn observe(past: &mut Bindings, _: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {
         match seen {
-            Observed::Event(Event::Bound { binding, client }) => _ = past.0.insert(*binding, *client),
+            Observed::Event(Event::Bound { binding, client }) => {
+                past.0.insert(*binding, *client);
+            }
             Observed::Event(Event::Entered { client, binding, .. })
                 if past.0.get(binding) != Some(client) =>
             {

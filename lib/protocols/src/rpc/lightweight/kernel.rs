@@ -17,7 +17,13 @@ pub(super) struct Kernel {
     bindings: BTreeMap<NodeId, Binding>,
     bindings_made: u64,
     /// The linkage records: the caller of each A-stack that is in use.
-    linkages: BTreeMap<Stack, (NodeId, Call)>,
+    linkages: BTreeMap<Stack, Linkage>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Linkage {
+    client: NodeId,
+    call: Call,
 }
 
 impl Kernel {
@@ -33,30 +39,43 @@ impl Kernel {
                 self.importing.insert(client);
                 fx.send(SERVER, Message::Bind { client, life: self.life });
             }
-            (client, Message::Trap { call, stack, arguments }) => match self.check(config, client, stack) {
-                Ok(()) => {
-                    self.linkages.insert(stack, (client, call));
-                    let arguments = match config.transport {
-                        Transport::Lrpc => arguments,
-                        Transport::Messages => arguments.copied(ToKernel, fx).copied(FromKernel, fx),
-                        Transport::Restricted => arguments.copied(Across, fx),
-                    };
-                    fx.send(SERVER, Message::Upcall { client, life: self.life, stack, arguments });
-                }
-                Err(failure) => {
-                    fx.note("lrpc.refused", 1);
-                    fx.send(client, Message::Raise { call, failure });
-                }
-            },
+            (client, Message::Trap { call, stack, arguments }) => {
+                self.enter_server(config, Linkage { client, call }, stack, arguments, fx);
+            }
             _ => {}
         }
+    }
+
+    /// Checks a call, records its caller, and lets the thread enter the server (rule 3).
+    fn enter_server(
+        &mut self,
+        config: &Config,
+        linkage: Linkage,
+        stack: Stack,
+        arguments: Payload,
+        fx: &mut Fx<'_>,
+    ) {
+        let Linkage { client, call } = linkage;
+        if let Err(failure) = self.check(config, client, stack) {
+            fx.note("lrpc.refused", 1);
+            fx.send(client, Message::Raise { call, failure });
+            return;
+        }
+
+        self.linkages.insert(stack, linkage);
+        let arguments = match config.transport {
+            Transport::Lrpc => arguments,
+            Transport::Messages => arguments.copied(ToKernel, fx).copied(FromKernel, fx),
+            Transport::Restricted => arguments.copied(Across, fx),
+        };
+        fx.send(SERVER, Message::Upcall { client, life: self.life, stack, arguments });
     }
 
     /// Revokes all that belonged to the server's earlier domain (rule 5).
     fn export(&mut self, life: u64, fx: &mut Fx<'_>) {
         self.life = life;
         self.bindings.clear();
-        for (client, call) in core::mem::take(&mut self.linkages).into_values() {
+        for Linkage { client, call } in core::mem::take(&mut self.linkages).into_values() {
             fx.note("lrpc.unwound", 1);
             fx.send(client, Message::Raise { call, failure: Failure::ServerEnded });
         }
@@ -92,7 +111,7 @@ impl Kernel {
 
     /// A return needs no check of rights: the linkage record proves the call.
     fn resume(&mut self, config: &Config, stack: Stack, results: Payload, fx: &mut Fx<'_>) {
-        let Some((client, call)) = self.linkages.remove(&stack) else { return };
+        let Some(Linkage { client, call }) = self.linkages.remove(&stack) else { return };
         let results = match config.transport {
             Transport::Lrpc => results,
             Transport::Messages => results.copied(ToKernel, fx).copied(FromKernel, fx),
@@ -108,7 +127,7 @@ impl Kernel {
         );
         view.pairs(
             "linkage records",
-            self.linkages.iter().map(|(stack, (client, _))| (alloc::format!("{stack:?}"), client)),
+            self.linkages.iter().map(|(stack, linkage)| (alloc::format!("{stack:?}"), linkage.client)),
         );
     }
 }

@@ -19,13 +19,16 @@ struct Activation {
     arguments: Payload,
     /// The client that can write to this memory, if it is the A-stack itself.
     shared_with: Option<NodeId>,
+    /// The argument when the procedure checked it.
     checked: u64,
 }
 
 impl Server {
     /// Ends the present domain with all its activations, and exports the interface of a new one.
     pub(super) fn begin_life(&mut self, fx: &mut Fx<'_>) {
-        core::mem::take(&mut self.running).into_keys().for_each(|stack| fx.disarm(Timer(stack)));
+        for stack in core::mem::take(&mut self.running).into_keys() {
+            fx.disarm(Timer(stack));
+        }
         self.life += 1;
         fx.send(KERNEL, Message::Export { life: self.life });
     }
@@ -43,10 +46,8 @@ impl Server {
                     if is_shared { arguments } else { arguments.copied(CopyOperation::ToServer, fx) };
                 let checked = arguments.value();
                 fx.emit(Event::Entered { client, binding: stack.binding, value: checked });
-                self.running.insert(
-                    stack,
-                    Activation { arguments, shared_with: is_shared.then_some(client), checked },
-                );
+                let shared_with = is_shared.then_some(client);
+                self.running.insert(stack, Activation { arguments, shared_with, checked });
                 if !config.captures {
                     fx.arm(Timer(stack), config.execution..=config.execution);
                 }

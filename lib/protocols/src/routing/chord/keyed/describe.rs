@@ -56,7 +56,8 @@ impl Describe for Chord {
         &[('j', "joining"), ('m', "joined"), ('M', "member"), ('l', "leaving")];
 
     fn default_config(nodes: &[NodeId]) -> Setup {
-        let (founders, config) = (nodes.into(), Config::default());
+        let founders = nodes.into();
+        let config = Config::default();
         Setup { nodes: nodes.into(), founders, restarted: Vec::new(), ids_are_numbers: false, config }
     }
 
@@ -84,11 +85,17 @@ impl Describe for Chord {
     /// A key is a name, or a position such as `at=54`.
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
         let position = arguments.get("at")?.map(|at| Key::At(Identifier(at)));
-        let value_index = usize::from(position.is_none());
-        if position.is_some() && arguments.at::<alloc::string::String>(usize::from(name == "put")).is_ok() {
+        let value_index = if position.is_some() { 0 } else { 1 };
+        let values = if name == "put" { 1 } else { 0 };
+        let has_name = arguments.at::<String>(values).is_ok();
+        if position.is_some() && has_name {
             return Err(TextError::Invalid("expected a key's name or `at=`, found both".into()));
         }
-        let key = || position.map_or_else(|| data::Key::argument(arguments, 0).map(Key::Name), Ok);
+        let key = || match position {
+            Some(position) => Ok(position),
+            None => data::Key::argument(arguments, 0).map(Key::Name),
+        };
+
         match name {
             "lookup" => Ok(Command::Lookup {
                 key: key()?,

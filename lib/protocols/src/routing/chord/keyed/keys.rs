@@ -42,14 +42,21 @@ impl<K: RingKey> Chord<K> {
     fn store_keys(&mut self, keys: impl IntoIterator<Item = (K, Bytes)>) {
         for (key, value) in keys {
             self.stored_bytes += key.weight(&value);
-            self.stored_bytes -= self.store.insert(key.clone(), value).map_or(0, |old| key.weight(&old));
+            if let Some(old) = self.store.insert(key.clone(), value) {
+                self.stored_bytes -= key.weight(&old);
+            }
         }
     }
 
     /// Removes all keys except those at these positions.
-    pub(super) fn keep_keys(&mut self, keeps: impl Fn(Identifier) -> bool) {
+    fn keep_keys(&mut self, keeps: impl Fn(Identifier) -> bool) {
         self.store.retain(|key, _| keeps(key.position(self.config.ring)));
         self.stored_bytes = self.store.iter().map(|(key, value)| key.weight(value)).sum();
+    }
+
+    pub(super) fn drop_all_keys(&mut self) {
+        self.store.clear();
+        self.stored_bytes = 0;
     }
 
     /// The predecessor may have the key, unless this node is about to get it.
@@ -60,14 +67,16 @@ impl<K: RingKey> Chord<K> {
 
     /// A new predecessor owns the keys up to itself. If it has just joined, they are sent to it.
     pub(super) fn transfer_range_to(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
-        let (ring, me) = (self.config.ring, self.table.me);
-        let Some(after) = self.owned_after.filter(|_| self.membership == Membership::Member) else { return };
+        let ring = self.config.ring;
+        let me = self.table.me;
+        let Some(after) = self.owned_after() else { return };
         if wants_keys && self.has_call(|purpose| *purpose == Purpose::Grant) {
             // One transfer at a time. The keys stay here until the predecessor asks again. If the
             // range was given up without a transfer it would have no owner, and its beginning would
             // be forgotten.
             return;
         }
+
         let is_part = ring.between(after, peer.id, me.id);
         if is_part {
             self.owned_after = Some(peer.id);
@@ -75,6 +84,7 @@ impl<K: RingKey> Chord<K> {
         if !wants_keys {
             return;
         }
+
         // A part of this node's range begins where that range began. Otherwise the previous owner
         // has crashed, and the range begins at the new node's predecessor.
         let keys = self.keys_outside(peer.id);
@@ -101,17 +111,15 @@ impl<K: RingKey> Chord<K> {
         after: Option<Identifier>,
         leaving: Option<Departure>,
     ) -> Answer {
-        match leaving {
-            Some(departure) => self.take_over(departure, keys, after),
-            None => {
-                if self.owned_after.is_none() {
-                    let begin = after.or(self.table.predecessor.map(|peer| peer.id));
-                    self.owned_after = Some(begin.unwrap_or(self.table.me.id));
-                    self.store_keys(keys);
-                }
-                Answer::Taken
-            }
+        if let Some(departure) = leaving {
+            return self.take_over(departure, keys, after);
         }
+        if self.owned_after.is_none() {
+            let begin = after.or(self.table.predecessor.map(|peer| peer.id));
+            self.owned_after = Some(begin.unwrap_or(self.table.me.id));
+            self.store_keys(keys);
+        }
+        Answer::Taken
     }
 
     /// Accepts the range of a leaving node. Only the owner of the next range can do so.
@@ -121,10 +129,12 @@ impl<K: RingKey> Chord<K> {
         keys: Vec<(K, Bytes)>,
         after: Option<Identifier>,
     ) -> Answer {
-        let (ring, me) = (self.config.ring, self.table.me);
-        match self.table.predecessor {
-            Some(before) if ring.between(peer.id, before.id, me.id) => return Answer::NotMine(Some(before)),
-            _ => {}
+        let ring = self.config.ring;
+        let me = self.table.me;
+        if let Some(before) = self.table.predecessor
+            && ring.between(peer.id, before.id, me.id)
+        {
+            return Answer::NotMine(Some(before));
         }
         if self.owned_after() != Some(peer.id) {
             return Answer::NotMine(None);
@@ -133,6 +143,7 @@ impl<K: RingKey> Chord<K> {
         if self.stored_bytes + added > K::STORE_BYTES_MAX {
             return Answer::Full;
         }
+
         self.owned_after = after;
         self.store_keys(keys);
         if self.table.predecessor == Some(peer) {
@@ -143,24 +154,28 @@ impl<K: RingKey> Chord<K> {
 
     /// Removes the transferred keys, because the new owner has them.
     pub(super) fn on_range_taken(&mut self, peer: Peer) {
-        let (ring, me) = (self.config.ring, self.table.me);
+        let ring = self.config.ring;
+        let me = self.table.me;
         self.keep_keys(|position| ring.up_to(peer.id, position, me.id));
     }
 
     pub(super) fn leave(&mut self, id: RequestId, fx: &mut Fx<'_, K>) {
         if self.membership != Membership::Member {
-            return fx.reply(id, Reply::NotAMember);
+            fx.reply(id, Reply::NotAMember);
+            return;
         }
         let alone = self.table.head() == Some(self.table.me);
         let busy = self.owned_after.is_none() || self.has_call(|purpose| *purpose == Purpose::Grant);
         if alone || busy {
             // A range that is being transferred cannot be handed over.
-            return fx.reply(id, Reply::Unavailable);
+            fx.reply(id, Reply::Unavailable);
+            return;
         }
         self.membership = Membership::Leaving { id };
         self.try_leave(fx);
     }
 
+    /// Offers this node's keys to its successor, unless an offer is under way.
     pub(super) fn try_leave(&mut self, fx: &mut Fx<'_, K>) {
         let Membership::Leaving { .. } = self.membership else { return };
         if self.has_call(|purpose| *purpose == Purpose::Leave) {
@@ -185,7 +200,7 @@ impl<K: RingKey> Chord<K> {
             Answer::Taken => {
                 self.membership = Membership::Outside { left: true };
                 self.owned_after = None;
-                self.keep_keys(|_| false);
+                self.drop_all_keys();
                 self.table = Table::new(self.config.ring, self.table.me, self.config.successors);
                 self.searches.clear();
                 fx.reply(id, Reply::Left);

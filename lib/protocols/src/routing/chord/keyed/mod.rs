@@ -48,11 +48,14 @@ pub struct Chord<K = Key> {
     stored_bytes: usize,
     /// How often in a row the predecessor reported although the owned range begins after it.
     reports_after_range: u32,
+    /// The index of the finger that is fixed next.
     next_finger: u32,
     calls: BTreeMap<Call, Pending>,
+    /// Numbers both the questions and the operations.
     next_call: Call,
     searches: BTreeMap<SearchPurpose, Search>,
     operations: BTreeMap<Call, Operation<K>>,
+    /// Counts the attempts to join, so that the contacts take turns.
     next_contact: usize,
 }
 
@@ -164,7 +167,7 @@ impl<K: RingKey> Chord<K> {
 
     /// It serves the keys after this identifier up to its own; `None` if it serves none.
     pub fn owned_after(&self) -> Option<Identifier> {
-        self.owned_after.filter(|_| self.membership == Membership::Member)
+        if self.membership == Membership::Member { self.owned_after } else { None }
     }
 
     /// The stored keys, including transferred ones until the new owner has them.
@@ -183,7 +186,8 @@ impl<K: RingKey> Chord<K> {
     fn found_alone(&mut self, fx: &mut Fx<'_, K>) {
         self.searches.clear();
         self.table.init_founder(&[]);
-        (self.membership, self.owned_after) = (Membership::Member, Some(self.table.me.id));
+        self.membership = Membership::Member;
+        self.owned_after = Some(self.table.me.id);
         self.arm_timers(fx);
         fx.emit(Event::Joined);
     }
@@ -195,7 +199,11 @@ impl<K: RingKey> Chord<K> {
             fx.emit(Event::Joined);
         } else if !self.config.contacts.is_empty() {
             let wait = self.config.join_after;
-            if wait.is_zero() { self.join(fx) } else { fx.arm(Timer::Join, wait..=wait) }
+            if wait.is_zero() {
+                self.join(fx);
+            } else {
+                fx.arm(Timer::Join, wait..=wait);
+            }
         }
     }
 
@@ -212,11 +220,13 @@ impl<K: RingKey> Chord<K> {
         self.calls.values().any(|pending| purpose(&pending.purpose))
     }
 
-    /// Processes a question.
+    /// Answers a question. A node outside the ring says only that it is no member.
     fn on_question(&mut self, from: NodeId, call: Call, question: Question<K>, fx: &mut Fx<'_, K>) {
         if !self.is_member() {
-            let answer = Answer::NotAMember { left: self.membership == Membership::Outside { left: true } };
-            return fx.send(from, Message::Answer { call, answer });
+            let left = self.membership == Membership::Outside { left: true };
+            let answer = Answer::NotAMember { left };
+            fx.send(from, Message::Answer { call, answer });
+            return;
         }
         let answer = match question {
             Question::Neighbours => Answer::Neighbours {
@@ -231,7 +241,8 @@ impl<K: RingKey> Chord<K> {
             }
             Question::Forward { origin, lookup, key, hops, timeouts } => {
                 fx.send(from, Message::Answer { call, answer: Answer::Accepted });
-                return self.forward(Hop { origin, lookup, key, hops, timeouts }, fx);
+                self.forward(Hop { origin, lookup, key, hops, timeouts }, fx);
+                return;
             }
             Question::Put { key, value } => self.put(key, value),
             Question::Get { key } => self.get(&key),
@@ -240,16 +251,19 @@ impl<K: RingKey> Chord<K> {
         fx.send(from, Message::Answer { call, answer });
     }
 
-    /// Processes an answer.
+    /// Goes on with the step that asked the question, unless the question has timed out.
     fn on_answer(&mut self, from: NodeId, call: Call, answer: Answer, fx: &mut Fx<'_, K>) {
         if self.calls.get(&call).is_none_or(|pending| pending.peer.node != from) {
-            return fx.note("chord.answers_late", 1);
+            fx.note("chord.answers_late", 1);
+            return;
         }
         let Pending { peer, purpose } = self.calls.remove(&call).expect("the call was just seen");
         fx.disarm(Timer::Answer(call));
         if let Answer::NotAMember { left } = answer {
-            return self.on_peer_gone(peer, purpose, GoneReason::Said { left }, fx);
+            self.on_peer_gone(peer, purpose, GoneReason::Said { left }, fx);
+            return;
         }
+
         match purpose {
             Purpose::Successor => self.on_successor_answer(peer, answer, fx),
             Purpose::Candidate => self.on_candidate_answer(peer, answer, fx),
@@ -337,6 +351,8 @@ impl<K: RingKey> Machine for Chord<K> {
     fn inspect(&self, view: &mut View) {
         /// The most keys that a picture gets.
         const SHOWN_MAX: usize = 16;
+        /// Up to this many fingers are all shown, as in the paper. Of more, repeats are left out.
+        const FINGERS_IN_FULL_MAX: usize = 6;
 
         if self.config.flaws.original_join {
             view.text("_bug", "original-join");
@@ -356,15 +372,15 @@ impl<K: RingKey> Machine for Chord<K> {
         view.list("successors", self.table.successors.iter().map(|peer| peer.id));
         view.list("owned after", self.owned_after);
         view.show("keys", self.store.len());
-        let known = self
-            .table
-            .fingers
-            .iter()
-            .zip(0u32..)
-            .filter_map(|(finger, index)| Some((1u64 << index, (*finger)?.id)));
-        let mut fingers: alloc::vec::Vec<_> = known.collect();
-        // A small ring shows every finger, as the paper does.
-        if fingers.len() > 6 {
+
+        let mut fingers = alloc::vec::Vec::new();
+        for (index, finger) in self.table.fingers.iter().enumerate() {
+            if let Some(peer) = finger {
+                let distance = 1u64 << index;
+                fingers.push((distance, peer.id));
+            }
+        }
+        if fingers.len() > FINGERS_IN_FULL_MAX {
             fingers.dedup_by_key(|(_, id)| *id);
         }
         view.list("fingers", fingers.iter().map(|(_, id)| id));

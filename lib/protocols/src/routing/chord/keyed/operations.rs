@@ -10,6 +10,9 @@ use super::{
     Question, Reply, RingKey, Search, Timer, advise,
 };
 
+/// A recursive lookup is begun again after this many timeouts of a single answer.
+const RECURSIVE_TIMEOUTS: u32 = 16;
+
 /// A client's request in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Operation<K> {
@@ -57,7 +60,8 @@ impl<K: RingKey> Chord<K> {
 
     fn begin_operation(&mut self, id: RequestId, name: K, what: OperationKind, fx: &mut Fx<'_, K>) {
         if !self.is_member() {
-            return fx.reply(id, Reply::NotAMember);
+            fx.reply(id, Reply::NotAMember);
+            return;
         }
         let operation = self.next_call;
         self.next_call = Call(operation.0 + 1);
@@ -71,24 +75,32 @@ impl<K: RingKey> Chord<K> {
         let Some(operation) = self.operations.get_mut(&call) else { return };
         operation.attempts += 1;
         if operation.attempts > self.config.attempts_max || self.table.successors.is_empty() {
-            return self.finish(call, Reply::Unavailable, fx);
+            self.finish(call, Reply::Unavailable, fx);
+            return;
         }
+
         let key = operation.key;
         if let OperationKind::Lookup(LookupMode::Recursive) = operation.what {
             // Try again if there is no result: a node on the path may have died with the request.
-            fx.arm(Timer::Retry(call), self.config.answer_timeout * 16..=self.config.answer_timeout * 16);
+            let patience = self.config.answer_timeout * RECURSIVE_TIMEOUTS;
+            fx.arm(Timer::Retry(call), patience..=patience);
             let origin = self.table.me.node;
-            return self.forward(Hop { origin, lookup: call, key, hops: 0, timeouts: 0 }, fx);
+            self.forward(Hop { origin, lookup: call, key, hops: 0, timeouts: 0 }, fx);
+            return;
         }
+
         operation.search = Some(Search::new(self.config.ring, key, advise(&self.table, key)));
         let is_lookup = matches!(operation.what, OperationKind::Lookup(_));
-        match self.found_here(key) {
-            Some(found) if is_lookup => self.finish(call, Reply::Found(found), fx),
-            _ if !is_lookup && self.owns(key) => self.finish_here(call, fx),
-            _ => self.advance(call, fx),
+        if is_lookup && let Some(found) = self.found_here(key) {
+            self.finish(call, Reply::Found(found), fx);
+        } else if !is_lookup && self.owns(key) {
+            self.finish_here(call, fx);
+        } else {
+            self.advance(call, fx);
         }
     }
 
+    /// Takes the next step of an operation: asks a node on the path, or the owner once it is found.
     fn advance(&mut self, call: Call, fx: &mut Fx<'_, K>) {
         let me = self.table.me;
         let Some(Operation { name, key, what, search: Some(search), .. }) = self.operations.get_mut(&call)
@@ -96,21 +108,28 @@ impl<K: RingKey> Chord<K> {
             return;
         };
         let key = *key;
-        let (peer, question) = match (search.step(), what) {
-            (Next::Ask(peer), _) => (peer, Question::Route { key, joining: None }),
-            (Next::Lost, _) => return self.retry_later(call, fx),
-            (Next::Found { owner, predecessor }, OperationKind::Lookup(_)) => {
-                let (hops, timeouts) = (search.hops(), search.timeouts());
-                let found = Found { key, owner, predecessor, hops, timeouts };
-                return self.finish(call, Reply::Found(found), fx);
-            }
-            (Next::Found { owner, .. }, _) if owner == me => return self.finish_here(call, fx),
-            (Next::Found { owner, .. }, OperationKind::Put(value)) => {
-                (owner, Question::Put { key: name.clone(), value: value.clone() })
-            }
-            (Next::Found { owner, .. }, OperationKind::Get) => (owner, Question::Get { key: name.clone() }),
-        };
-        self.call(peer, question, Purpose::Operation(call), fx);
+
+        let purpose = Purpose::Operation(call);
+        match search.step() {
+            Next::Ask(peer) => self.call(peer, Question::Route { key, joining: None }, purpose, fx),
+            Next::Lost => self.retry_later(call, fx),
+            Next::Found { owner, predecessor } => match what {
+                OperationKind::Lookup(_) => {
+                    let found =
+                        Found { key, owner, predecessor, hops: search.hops(), timeouts: search.timeouts() };
+                    self.finish(call, Reply::Found(found), fx);
+                }
+                OperationKind::Put(_) | OperationKind::Get if owner == me => self.finish_here(call, fx),
+                OperationKind::Put(value) => {
+                    let question = Question::Put { key: name.clone(), value: value.clone() };
+                    self.call(owner, question, purpose, fx);
+                }
+                OperationKind::Get => {
+                    let question = Question::Get { key: name.clone() };
+                    self.call(owner, question, purpose, fx);
+                }
+            },
+        }
     }
 
     /// A key between the predecessor and this node needs no messages. The owned range does not show
@@ -125,9 +144,13 @@ impl<K: RingKey> Chord<K> {
     /// Completes a put or get for a key that this node owns or should own.
     fn finish_here(&mut self, call: Call, fx: &mut Fx<'_, K>) {
         let Operation { name, what, .. } = &self.operations[&call];
-        let (key, what) = (name.clone(), what.clone());
+        let key = name.clone();
+        let what = what.clone();
         let answer = match what {
-            OperationKind::Lookup(_) => return self.retry_later(call, fx),
+            OperationKind::Lookup(_) => {
+                self.retry_later(call, fx);
+                return;
+            }
             OperationKind::Put(value) => self.put(key, value),
             OperationKind::Get => self.get(&key),
         };
@@ -159,7 +182,8 @@ impl<K: RingKey> Chord<K> {
         let Some(operation) = self.operations.get_mut(&call) else { return };
         operation.attempts += 1;
         if operation.attempts > self.config.attempts_max || nearer == self.table.me {
-            return self.retry_later(call, fx);
+            self.retry_later(call, fx);
+            return;
         }
         let name = &operation.name;
         let question = match &operation.what {

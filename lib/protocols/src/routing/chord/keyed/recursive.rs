@@ -28,7 +28,8 @@ impl<K: RingKey> Chord<K> {
     pub(super) fn forward(&mut self, hop: Hop, fx: &mut Fx<'_, K>) {
         let Hop { origin, lookup, key, hops, timeouts } = hop;
         if hops > STEPS_MAX {
-            return fx.note("chord.lookups_lost", 1);
+            fx.note("chord.lookups_lost", 1);
+            return;
         }
         // Dead nodes are removed from the table when they are found, so the table names only
         // others.

@@ -1,5 +1,7 @@
 //! Keeping one ring while nodes join and fail: join, stabilize, rectify and fix_fingers.
 
+use alloc::vec::Vec;
+
 use super::{
     Advice, Answer, Chord, Event, Fx, GoneReason, Membership, Message, Next, Peer, Purpose, Question,
     RingKey, Search, SearchPurpose, Timer, advise,
@@ -16,11 +18,12 @@ impl<K: RingKey> Chord<K> {
             return;
         }
         let me = self.table.me;
-        let contacts: alloc::vec::Vec<Peer> =
+        let contacts: Vec<Peer> =
             self.config.contacts.iter().copied().filter(|contact| contact.node != me.node).collect();
         if contacts.is_empty() {
             return;
         }
+
         self.membership = Membership::Joining;
         let contact = contacts[self.next_contact % contacts.len()];
         self.next_contact += 1;
@@ -37,11 +40,13 @@ impl<K: RingKey> Chord<K> {
             self.table.predecessor = None;
         } else {
             let from_owner = advice.successors.iter().position(|peer| *peer == owner).unwrap_or(0);
-            self.table.set_successors(owner, advice.successors.get(from_owner + 1..).unwrap_or_default());
+            let after_owner = advice.successors.get(from_owner + 1..).unwrap_or_default();
+            self.table.set_successors(owner, after_owner);
             self.table.predecessor = Some(predecessor);
         }
+
         self.membership = Membership::Member;
-        self.keep_keys(|_| false);
+        self.drop_all_keys();
         self.owned_after = self.config.flaws.serve_at_once.then_some(predecessor.id);
         fx.emit(Event::Joined);
         self.arm_timers(fx);
@@ -49,7 +54,8 @@ impl<K: RingKey> Chord<K> {
     }
 
     pub(super) fn arm_timers(&mut self, fx: &mut Fx<'_, K>) {
-        let (round, finger) = (self.config.stabilize_every, self.config.fix_finger_every);
+        let round = self.config.stabilize_every;
+        let finger = self.config.fix_finger_every;
         // The delay is random, so that nodes do not act at the same time. The first round begins
         // late enough for all founders to be up.
         fx.arm(Timer::Stabilize, round / 2..=round + round / 2);
@@ -86,9 +92,11 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    /// Stabilize: adopts the successor's list, and asks its predecessor if that is nearer.
     pub(super) fn on_successor_answer(&mut self, head: Peer, answer: Answer, fx: &mut Fx<'_, K>) {
         let Answer::Neighbours { predecessor, successors } = answer else {
-            return fx.note("chord.answers_strange", 1);
+            fx.note("chord.answers_strange", 1);
+            return;
         };
         self.table.set_successors(head, &successors);
         match predecessor {
@@ -103,14 +111,15 @@ impl<K: RingKey> Chord<K> {
     fn ask_candidate(&mut self, peer: Peer, head: Peer, fx: &mut Fx<'_, K>) {
         if self.config.flaws.original_join {
             // Paper of 2001: adopt it at the front of the list without asking it.
-            let then = self.table.successors.clone();
-            self.table.set_successors(peer, if head == self.table.me { &[] } else { &then });
+            let rest = if head == self.table.me { Vec::new() } else { self.table.successors.clone() };
+            self.table.set_successors(peer, &rest);
             self.notify_successor(fx);
         } else {
             self.call(peer, Question::Neighbours, Purpose::Candidate, fx);
         }
     }
 
+    /// Stabilize: the nearer node has answered, so it becomes the first successor.
     pub(super) fn on_candidate_answer(&mut self, peer: Peer, answer: Answer, fx: &mut Fx<'_, K>) {
         if let Answer::Neighbours { successors, .. } = answer {
             self.table.set_successors(peer, &successors);
@@ -141,13 +150,13 @@ impl<K: RingKey> Chord<K> {
         match self.table.predecessor {
             Some(before) if before == peer => self.on_predecessor_report(peer, wants_keys, fx),
             Some(before) if !self.config.ring.between(before.id, peer.id, me.id) => {
-                if !self.config.flaws.original_join
-                    && !self.has_call(|purpose| matches!(purpose, Purpose::Predecessor { .. }))
-                {
+                // The sender is farther, so it replaces the predecessor only if that is dead.
+                if !self.config.flaws.original_join && !self.is_checking_predecessor() {
                     let purpose = Purpose::Predecessor { instead: Some(peer), wants_keys };
                     self.call(before, Question::Neighbours, purpose, fx);
                 }
             }
+            // The sender is nearer, or there is no predecessor.
             _ => {
                 self.table.predecessor = Some(peer);
                 self.transfer_range_to(peer, wants_keys, fx);
@@ -155,14 +164,27 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    fn is_checking_predecessor(&self) -> bool {
+        self.has_call(|purpose| matches!(purpose, Purpose::Predecessor { .. }))
+    }
+
+    /// Handles a notification of the current predecessor. If the owned range has begun elsewhere
+    /// for several of them in a row, it is made to begin there.
     fn on_predecessor_report(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         if wants_keys {
             self.transfer_range_to(peer, true, fx);
         }
-        let (ring, me) = (self.config.ring, self.table.me.id);
-        let waits = |after| wants_keys && ring.between(after, peer.id, me);
-        let short = self.owned_after.is_some_and(|after| after != peer.id && !waits(after));
-        self.reports_after_range = if short { self.reports_after_range + 1 } else { 0 };
+
+        let ring = self.config.ring;
+        let me = self.table.me.id;
+        let awaits_transfer = |after| wants_keys && ring.between(after, peer.id, me);
+        let begins_elsewhere =
+            self.owned_after.is_some_and(|after| after != peer.id && !awaits_transfer(after));
+        if begins_elsewhere {
+            self.reports_after_range += 1;
+        } else {
+            self.reports_after_range = 0;
+        }
         if self.reports_after_range > REPORTS_AFTER_RANGE_MAX {
             self.owned_after = Some(peer.id);
         }
@@ -183,7 +205,8 @@ impl<K: RingKey> Chord<K> {
         let Some(peer) = instead else { return };
         // A node that left has transferred its range before. If it crashed, its range falls to this
         // node.
-        if how != (GoneReason::Said { left: true }) && self.owned_after.is_some() {
+        let has_left = how == GoneReason::Said { left: true };
+        if !has_left && self.owned_after.is_some() {
             self.owned_after = Some(peer.id);
         }
         self.transfer_range_to(peer, wants_keys, fx);
@@ -191,9 +214,9 @@ impl<K: RingKey> Chord<K> {
 
     /// Paper of 2001: a dead predecessor is forgotten.
     fn check_predecessor(&mut self, fx: &mut Fx<'_, K>) {
-        let others = self.table.predecessor.filter(|peer| *peer != self.table.me);
-        if let Some(peer) =
-            others.filter(|_| !self.has_call(|purpose| matches!(purpose, Purpose::Predecessor { .. })))
+        if let Some(peer) = self.table.predecessor
+            && peer != self.table.me
+            && !self.is_checking_predecessor()
         {
             let purpose = Purpose::Predecessor { instead: None, wants_keys: false };
             self.call(peer, Question::Neighbours, purpose, fx);
@@ -207,9 +230,11 @@ impl<K: RingKey> Chord<K> {
             let me = self.table.me;
             if self.table.predecessor.is_some_and(|before| before == peer || before == me) {
                 // There were two nodes, and now there is one.
-                self.table.predecessor = Some(self.table.me);
-                self.owned_after = self.owned_after.map(|_| self.table.me.id);
-                self.table.set_successors(self.table.me, &[]);
+                self.table.predecessor = Some(me);
+                if self.owned_after.is_some() {
+                    self.owned_after = Some(me.id);
+                }
+                self.table.set_successors(me, &[]);
             } else {
                 self.on_isolated(fx);
             }
@@ -221,7 +246,7 @@ impl<K: RingKey> Chord<K> {
         fx.emit(Event::Isolated);
         self.membership = Membership::Outside { left: false };
         self.owned_after = None;
-        self.keep_keys(|_| false);
+        self.drop_all_keys();
         self.table.predecessor = None;
         self.join(fx);
     }
@@ -232,8 +257,10 @@ impl<K: RingKey> Chord<K> {
             return;
         }
         fx.arm(Timer::FixFinger, self.config.fix_finger_every..=self.config.fix_finger_every);
-        let (ring, me) = (self.config.ring, self.table.me);
+        let ring = self.config.ring;
+        let me = self.table.me;
         let Some(head) = self.table.head().filter(|head| *head != me) else { return };
+
         for _ in 0..ring.bits() {
             let index = self.next_finger;
             self.next_finger = (index + 1) % ring.bits();
@@ -242,7 +269,8 @@ impl<K: RingKey> Chord<K> {
                 self.table.fingers[index as usize] = Some(head);
             } else if !self.searches.contains_key(&SearchPurpose::Finger(index)) {
                 let search = Search::new(ring, start, advise(&self.table, start));
-                return self.continue_search(SearchPurpose::Finger(index), search, fx);
+                self.continue_search(SearchPurpose::Finger(index), search, fx);
+                return;
             }
         }
     }
@@ -264,8 +292,8 @@ impl<K: RingKey> Chord<K> {
                     SearchPurpose::Join if owner == self.table.me => self.join_later(fx),
                     SearchPurpose::Join => self.complete_join(predecessor, owner, search.last().clone(), fx),
                     SearchPurpose::Finger(index) => {
-                        let other = Some(owner).filter(|owner| *owner != self.table.me);
-                        self.table.fingers[index as usize] = other;
+                        let finger = if owner == self.table.me { None } else { Some(owner) };
+                        self.table.fingers[index as usize] = finger;
                     }
                 }
             }
@@ -280,10 +308,9 @@ impl<K: RingKey> Chord<K> {
 
     fn join_later(&mut self, fx: &mut Fx<'_, K>) {
         fx.note("chord.joins_repeated", 1);
-        fx.arm(
-            Timer::Join,
-            self.config.retry_after..=self.config.stabilize_every.max(self.config.retry_after),
-        );
+        let least = self.config.retry_after;
+        let most = self.config.stabilize_every.max(least);
+        fx.arm(Timer::Join, least..=most);
     }
 
     pub(super) fn on_search_answer(&mut self, purpose: SearchPurpose, answer: Answer, fx: &mut Fx<'_, K>) {

@@ -44,7 +44,14 @@ impl RingKey for Key {
     }
 
     fn weight(&self, value: &Bytes) -> usize {
-        16 + value.len() + if let Key::Name(name) = self { name.len() } else { 0 }
+        /// What a pair counts beside the bytes of its name and its value.
+        const PAIR_BYTES: usize = 16;
+
+        let name_bytes = match self {
+            Key::Name(name) => name.len(),
+            Key::At(_) => 0,
+        };
+        PAIR_BYTES + name_bytes + value.len()
     }
 }
 
