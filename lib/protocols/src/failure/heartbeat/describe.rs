@@ -41,8 +41,14 @@ impl Describe for Detector {
     }
 
     fn role_letter(&self) -> char {
-        let mut states = [(State::Failed, 'x'), (State::Suspected, '?')].into_iter();
-        states.find(|(state, _)| self.in_state(*state).next().is_some()).map_or('·', |(_, letter)| letter)
+        let knows_one = |state| self.in_state(state).next().is_some();
+        if knows_one(State::Failed) {
+            'x'
+        } else if knows_one(State::Suspected) {
+            '?'
+        } else {
+            '·'
+        }
     }
 
     fn observe(past: &mut Suspicions, node: NodeId, seen: Observed<'_, Self>) -> Result<(), BrokenInvariant> {

@@ -167,21 +167,34 @@ impl Detector {
         let number = self.next.max(self.config.number_at(cx.wall.since_epoch));
         let suspects = self.peers.iter().filter(|(_, peer)| peer.state != State::Alive);
         let message = Message { number, suspects: suspects.map(|(node, _)| *node).collect() };
-        self.peers.keys().for_each(|peer| fx.send(*peer, message.clone()));
+        for peer in self.peers.keys() {
+            fx.send(*peer, message.clone());
+        }
         self.next = number.saturating_add(1);
         self.arm_heartbeat(cx, fx);
     }
 
     fn receive(&mut self, from: NodeId, message: &Message, cx: &Context<'_>, fx: &mut Effects<'_, Self>) {
-        let Some(peer) = self.peers.get_mut(&from) else { return fx.note("failure.stranger", 1) };
+        let Some(peer) = self.peers.get_mut(&from) else {
+            fx.note("failure.stranger", 1);
+            return;
+        };
         match peer.hear(message, cx, &self.config) {
-            Heard::Nonsense => return fx.note("failure.nonsense", 1),
-            Heard::Stale => return fx.note("failure.stale", 1),
+            Heard::Nonsense => {
+                fx.note("failure.nonsense", 1);
+                return;
+            }
+            Heard::Stale => {
+                fx.note("failure.stale", 1);
+                return;
+            }
             Heard::Fresh => {}
         }
+
         let patience = peer.fresh_until - cx.now;
         fx.arm(Timer::Freshness(from), patience..=patience);
         if peer.state != State::Alive {
+            // Rule 5.
             peer.state = State::Alive;
             fx.note("failure.trusted", 1);
             fx.emit(Event::Trusted(from));
@@ -195,11 +208,16 @@ impl Detector {
         let is_late = |peer: &Peer| peer.state == State::Alive && peer.fresh_until <= now;
         let late: Vec<NodeId> =
             self.peers.iter().filter(|(_, peer)| is_late(peer)).map(|(node, _)| *node).collect();
-        late.into_iter().for_each(|node| self.suspect(node, fx));
+        for node in late {
+            self.suspect(node, fx);
+        }
     }
 
     fn suspect(&mut self, node: NodeId, fx: &mut Effects<'_, Self>) {
-        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.state == State::Alive) else { return };
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        if peer.state != State::Alive {
+            return;
+        }
         peer.state = State::Suspected;
         fx.note("failure.suspected", 1);
         fx.emit(Event::Suspected(node));
@@ -256,10 +274,14 @@ impl Machine for Detector {
 
     fn inspect(&self, view: &mut View) {
         let states = [("failed", State::Failed), ("suspected", State::Suspected), ("alive", State::Alive)];
-        states.iter().for_each(|(name, state)| view.list(name, self.in_state(*state)));
+        let mut beliefs = Vec::new();
+        for (name, state) in states {
+            view.list(name, self.in_state(state));
+            for node in self.in_state(state) {
+                beliefs.push((alloc::format!("about/{node}"), name));
+            }
+        }
         view.show("next heartbeat", self.next);
-        let beliefs =
-            states.iter().flat_map(|(name, state)| self.in_state(*state).map(move |node| (node, name)));
-        view.pairs("_beliefs", beliefs.map(|(node, name)| (alloc::format!("about/{node}"), name)));
+        view.pairs("_beliefs", beliefs);
     }
 }

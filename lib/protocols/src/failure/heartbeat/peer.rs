@@ -45,22 +45,20 @@ impl Peer {
                     return Heard::Stale;
                 }
                 self.offsets.add(offset, window);
-                // The expected arrival of the next one, and δ.
-                let expected =
-                    self.offsets.mean() + signed(config.sent_at(number) + config.interval.as_nanos());
-                let latest = expected.saturating_add(signed(config.shift.as_nanos()));
-                Mono::from_start(duration(u128::try_from(latest).unwrap_or(0)))
+                self.estimate_fresh_until(number, config)
             }
             _ if is_too_early(number, cx, config) => return Heard::Nonsense,
             _ if number <= self.latest => return Heard::Stale,
             Freshness::Synchronized => cx.now + config.is_fresh_for(number, cx.wall.since_epoch),
             Freshness::SinceReceipt => cx.now + config.interval + config.shift,
         };
+
         self.latest = number;
         if fresh_until <= cx.now {
             return Heard::Stale;
         }
         self.fresh_until = fresh_until;
+
         let before = core::mem::take(&mut self.suspects);
         let count = |node: &NodeId| match before.get(node) {
             Some(count) if config.counts_repeats => count.saturating_add(1),
@@ -68,6 +66,14 @@ impl Peer {
         };
         self.suspects = message.suspects.iter().map(|node| (*node, count(node))).collect();
         Heard::Fresh
+    }
+
+    /// NFD-E: a heartbeat is fresh until the expected arrival of the next one, and for δ more.
+    fn estimate_fresh_until(&self, number: u64, config: &Config) -> Mono {
+        let next_sent = signed(config.sent_at(number) + config.interval.as_nanos());
+        let expected = next_sent + self.offsets.mean();
+        let latest = expected.saturating_add(signed(config.shift.as_nanos()));
+        Mono::from_start(duration(u128::try_from(latest).unwrap_or(0)))
     }
 }
 

@@ -111,7 +111,8 @@ pub fn configure<D: Fn(f64) -> f64>(demands: &Demands, link: &Link<D>) -> Option
     let is_rare = |interval: f64| {
         // A mistake needs every heartbeat that could be there to be missing. The loop ends as soon
         // as that is rare enough.
-        let (mut later, mut missing) = (1_u32, 1.0);
+        let mut later = 1_u32;
+        let mut missing = 1.0;
         loop {
             let after = detection - f64::from(later) * interval;
             let is_enough = interval >= demands.mistake_recurrence_min * arrives * missing;
@@ -122,13 +123,20 @@ pub fn configure<D: Fn(f64) -> f64>(demands: &Demands, link: &Link<D>) -> Option
             later += 1;
         }
     };
+
     let at = |step: u32| longest * f64::from(step) / f64::from(STEPS);
     // If no message arrives in time, the longest interval is zero, and nothing is tried.
     let step = (1..=STEPS).rev().find(|step| longest > 0.0 && is_rare(at(*step)))?;
-    let (mut interval, mut too_long) = (at(step), at((step + 1).min(STEPS)));
+
+    let mut interval = at(step);
+    let mut too_long = at((step + 1).min(STEPS));
     for _ in 0..HALVINGS {
         let middle = (interval + too_long) / 2.0;
-        *(if is_rare(middle) { &mut interval } else { &mut too_long }) = middle;
+        if is_rare(middle) {
+            interval = middle;
+        } else {
+            too_long = middle;
+        }
     }
     Some(Parameters { interval, shift: detection - interval })
 }

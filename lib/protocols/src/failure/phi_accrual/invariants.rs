@@ -20,9 +20,14 @@ impl Levels {
     /// The threshold that was reached, and the one before.
     pub fn observe(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
-            Event::Trusted(other) => drop(self.0.remove(&(node, *other))),
+            Event::Trusted(other) => {
+                self.0.remove(&(node, *other));
+            }
             Event::Reached(other, phi) => {
-                if let Some(before) = self.0.insert((node, *other), *phi).filter(|before| before >= phi) {
+                let before = self.0.insert((node, *other), *phi);
+                if let Some(before) = before
+                    && before >= *phi
+                {
                     return Err(format!(
                         "{node} reports {other} at phi {phi:?}: expected a level above {before:?}, where it was"
                     ));

@@ -108,7 +108,8 @@ impl Peer {
     /// Forgets all gaps, and begins at `now`.
     fn begin(&mut self, now: Mono, config: &Config, has_arrived: bool) {
         self.gaps = Gaps::expecting(config.interval);
-        (self.last, self.has_arrived) = (now, has_arrived);
+        self.last = now;
+        self.has_arrived = has_arrived;
     }
 }
 
@@ -142,7 +143,8 @@ impl Detector {
     /// The highest threshold that the level of a process has reached, if any.
     pub fn reached(&self, node: NodeId) -> Option<Phi> {
         let peer = self.peers.get(&node)?;
-        self.config.thresholds.get(peer.reached.checked_sub(1)?).copied()
+        let highest = peer.reached.checked_sub(1)?;
+        self.config.thresholds.get(highest).copied()
     }
 
     /// The gaps between the heartbeats of a process.
@@ -155,8 +157,21 @@ impl Detector {
         &self.config
     }
 
+    fn start(&mut self, now: Mono, fx: &mut Effects<'_, Self>) {
+        self.broadcast(Message::Start, fx);
+        let nodes: Vec<NodeId> = self.peers.keys().copied().collect();
+        for node in nodes {
+            if let Some(peer) = self.peers.get_mut(&node) {
+                peer.begin(now, &self.config, false);
+            }
+            self.look_ahead(node, now, fx);
+        }
+    }
+
     fn broadcast(&self, message: Message, fx: &mut Effects<'_, Self>) {
-        self.peers.keys().for_each(|peer| fx.send(*peer, message));
+        for peer in self.peers.keys() {
+            fx.send(*peer, message);
+        }
         fx.arm(Timer::Heartbeat, self.config.interval..=self.config.interval);
     }
 
@@ -169,18 +184,24 @@ impl Detector {
         fx.arm(Timer::Threshold(node), wait..=wait);
     }
 
+    /// Records the gap that a heartbeat ends (rule 2), and resets the level (rule 4).
     fn receive(&mut self, from: NodeId, message: Message, now: Mono, fx: &mut Effects<'_, Self>) {
-        let Some(peer) = self.peers.get_mut(&from) else { return fx.note("failure.stranger", 1) };
+        let Some(peer) = self.peers.get_mut(&from) else {
+            fx.note("failure.stranger", 1);
+            return;
+        };
         match message {
             Message::Start if !self.config.counts_downtime => peer.begin(now, &self.config, true),
             Message::Start | Message::Heartbeat => {
                 if peer.has_arrived {
                     peer.gaps.add(now - peer.last, self.config.window);
                 }
-                (peer.last, peer.has_arrived) = (now, true);
+                peer.last = now;
+                peer.has_arrived = true;
             }
         }
-        if core::mem::take(&mut peer.reached) > 0 {
+        if peer.reached > 0 {
+            peer.reached = 0;
             fx.note("failure.trusted", 1);
             fx.emit(Event::Trusted(from));
         }
@@ -221,21 +242,11 @@ impl Machine for Detector {
     const SENTENCES: &'static [Sentence] = pictures::failure::PHI_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
-        match input {
-            Input::Start { .. } => {
-                self.broadcast(Message::Start, fx);
-                let nodes: Vec<NodeId> = self.peers.keys().copied().collect();
-                for node in nodes {
-                    if let Some(peer) = self.peers.get_mut(&node) {
-                        peer.begin(cx.now, &self.config, false);
-                    }
-                    self.look_ahead(node, cx.now, fx);
-                }
-                return;
-            }
-            _ => self.accrue(cx.now, fx),
+        if !matches!(input, Input::Start { .. }) {
+            self.accrue(cx.now, fx);
         }
         match input {
+            Input::Start { .. } => self.start(cx.now, fx),
             Input::Receive { from, message } => self.receive(from, message, cx.now, fx),
             Input::Fire(Timer::Heartbeat) => self.broadcast(Message::Heartbeat, fx),
             _ => {}
@@ -243,29 +254,32 @@ impl Machine for Detector {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The points of a course, and the most peers that have one.
+        /// The points of a course.
         const POINTS: u32 = 24;
+        /// The index of the point at which a course reaches the highest threshold.
+        const THRESHOLD_POINT: u32 = POINTS - 3;
+        /// The most peers that have a course.
         const COURSES_MAX: usize = 4;
 
         for (node, peer) in &self.peers {
             let (mean, deviation) = self.config.estimate(&peer.gaps);
             let reached = self.reached(*node).map_or(0.0, Phi::value);
-            let (count, mean, deviation) = (peer.gaps.len(), mean * 1e3, deviation * 1e3);
+            let count = peer.gaps.len();
+            let mean = mean * 1e3;
+            let deviation = deviation * 1e3;
             view.text(
                 &format!("{node}"),
                 format_args!("phi {reached} reached, {count} gaps of {mean:.1} ± {deviation:.1} ms"),
             );
         }
+
         let Some(threshold) = self.config.thresholds.last() else { return };
         view.text("_threshold", threshold.value());
         for (node, peer) in self.peers.iter().take(COURSES_MAX) {
-            let step = self.config.patience(*threshold, &peer.gaps) / (POINTS - 3);
+            let step = self.config.patience(*threshold, &peer.gaps) / THRESHOLD_POINT;
             let point = |after| (after, self.phi(*node, peer.last + after).unwrap_or_default());
-            view.course(
-                &format!("_φ of {node}"),
-                peer.last,
-                (0..POINTS).map(|index| point(step.saturating_mul(index))),
-            );
+            let points = (0..POINTS).map(|index| point(step.saturating_mul(index)));
+            view.course(&format!("_φ of {node}"), peer.last, points);
         }
     }
 

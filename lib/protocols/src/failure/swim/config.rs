@@ -141,7 +141,8 @@ impl Config {
     /// The option that is wrong and what was expected, as a sentence.
     pub fn validate(&self) -> Result<(), String> {
         if self.timeout.is_zero() || self.timeout >= self.period {
-            let (timeout, period) = (self.timeout, self.period);
+            let timeout = self.timeout;
+            let period = self.period;
             return Err(format!("expected 0 < timeout < period, found {timeout:?} and {period:?}"));
         }
         let positive = [

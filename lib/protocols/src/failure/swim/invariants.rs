@@ -50,7 +50,8 @@ impl History {
         if member.phase() == Phase::Starting {
             return Ok(());
         }
-        let (node, incarnation) = (member.id(), member.incarnation());
+        let node = member.id();
+        let incarnation = member.incarnation();
         let table = member.table().get(node).map(|own| own.metadata.clone()).unwrap_or_default();
         let first = self.announced.entry((node, incarnation)).or_insert_with(|| table.clone());
         if *first == table {
@@ -64,13 +65,12 @@ impl History {
     /// Only its owner raises an incarnation (paper, section 4.2).
     fn owners_alone(&self, member: &Swim, changed: &[&Member]) -> Result<(), String> {
         for known in changed.iter().filter(|known| known.incarnation > Incarnation(0)) {
-            let Some(announced) = self.announced.get(&(known.node, known.incarnation)) else {
-                let (me, node, incarnation) = (member.id(), known.node, known.incarnation);
+            let me = member.id();
+            let Member { node, incarnation, metadata, .. } = known;
+            let Some(announced) = self.announced.get(&(*node, *incarnation)) else {
                 return Err(format!("{me} knows {node} in {incarnation}, which {node} never announced"));
             };
-            if known.state == State::Alive && *announced != known.metadata {
-                let (me, node, incarnation, metadata) =
-                    (member.id(), known.node, known.incarnation, &known.metadata);
+            if known.state == State::Alive && announced != metadata {
                 return Err(format!(
                     "{me} knows {node} in {incarnation} with {metadata:?}, where it announced {announced:?}"
                 ));
@@ -85,13 +85,13 @@ impl History {
     fn never_back(&self, member: &Swim, changed: &[&Member]) -> Result<(), String> {
         let Some(past) = self.past.get(&member.id()) else { return Ok(()) };
         for known in changed {
-            let rank = (known.incarnation, known.state);
-            let before = past.get(known.node).map(|before| (before.incarnation, before.state));
-            if let Some(before) = before.filter(|before| *before > rank) {
-                let (me, node) = (member.id(), known.node);
+            let Some(before) = past.get(known.node) else { continue };
+            if (before.incarnation, before.state) > (known.incarnation, known.state) {
+                let me = member.id();
+                let node = known.node;
                 return Err(format!(
                     "{me} knew {node} as {:?} in {}, and now as {:?} in {}",
-                    before.1, before.0, rank.1, rank.0
+                    before.state, before.incarnation, known.state, known.incarnation
                 ));
             }
         }
@@ -99,15 +99,15 @@ impl History {
     }
 }
 
-/// Name of a property.
+/// Violated if a member announces two values of its metadata under one incarnation.
 pub const ONE_METADATA: &str = "one metadata an incarnation";
-/// Name of a property.
+/// Violated if a table has an incarnation, or metadata for it, that its owner never announced.
 pub const OWNERS_ALONE: &str = "incarnations are their owners'";
-/// Name of a property.
+/// Violated if an entry of a table is replaced by a claim that it overrides.
 pub const NEVER_BACK: &str = "knowledge never goes back";
-/// Name of a property.
+/// Violated if a suspect has no timeout, or a member that is no suspect has one.
 pub const SUSPECTS_HAVE_A_DEADLINE: &str = "suspects have a deadline";
-/// Name of a property.
+/// Violated if the local health score exceeds [`health_max`](super::Config::health_max).
 pub const HEALTH_WITHIN_BOUNDS: &str = "local health within bounds";
 
 /// The properties of [`History::observe`]: name, sentence, source.
@@ -143,7 +143,8 @@ fn suspects_have_a_deadline(member: &Swim) -> Result<(), String> {
 
 /// The local health score stays within its bounds (Lifeguard, section IV-A).
 fn health_within_bounds(member: &Swim) -> Result<(), String> {
-    let (score, most) = (member.health().score(), member.config().health_max);
+    let score = member.health().score();
+    let most = member.config().health_max;
     if score <= most {
         return Ok(());
     }

@@ -6,7 +6,7 @@ use synod_machine::{Context, NodeId, Ticket};
 
 use super::permutation::Permutation;
 use super::types::{Claim, Event, Incarnation, Member, Message, Phase, Rumour, State, Timer, Write};
-use super::{Fx, Suspicion, Swim};
+use super::{Fx, Reservation, Suspicion, Swim};
 use crate::credible::credible_max;
 
 impl Swim {
@@ -21,32 +21,39 @@ impl Swim {
         // A member could not refute a claim about the highest possible incarnation.
         let known = self.table.get(rumour.node).map_or(self.incarnation, |member| member.incarnation);
         if rumour.incarnation.0 > credible_max(known.0) {
-            return fx.note("swim nonsense", 1);
+            fx.note("swim nonsense", 1);
+            return;
         }
         if rumour.node == self.me {
-            return self.on_rumour_about_self(&rumour, fx);
+            self.on_rumour_about_self(&rumour, fx);
+            return;
         }
         if let Claim::Alive { metadata } = &rumour.claim
             && metadata.len() > self.config.metadata_bytes_max
         {
-            return fx.note("swim metadata too long", 1);
+            fx.note("swim metadata too long", 1);
+            return;
         }
+
         let Some(known) = self.table.get(rumour.node) else {
-            return self.on_rumour_about_unknown(rumour, fx);
+            self.on_rumour_about_unknown(rumour, fx);
+            return;
         };
         let is_newer = (rumour.incarnation, rumour.claim.state()) > (known.incarnation, known.state);
+        if is_newer {
+            self.apply(rumour, cx, fx);
+            return;
+        }
+        if rumour.incarnation != known.incarnation {
+            return;
+        }
         match rumour.claim {
-            _ if is_newer => self.apply(rumour, cx, fx),
             // The member announced itself before others could make claims about this incarnation.
-            Claim::Alive { metadata }
-                if rumour.incarnation == known.incarnation && known.state != State::Alive =>
-            {
+            Claim::Alive { metadata } if known.state != State::Alive => {
                 let member = Member { metadata, ..known.clone() };
                 self.put(member);
             }
-            Claim::Suspect { by } if rumour.incarnation == known.incarnation => {
-                self.confirm(rumour.node, by, cx, fx);
-            }
+            Claim::Suspect { by } => self.confirm(rumour.node, by, cx, fx),
             _ => {}
         }
     }
@@ -71,7 +78,8 @@ impl Swim {
     pub(super) fn forget(&mut self, node: NodeId) {
         if self.table.get(node).is_some_and(|member| !member.state.is_present()) {
             self.rumours.remove(node);
-            if self.table.forget(node) {
+            let is_renumbered = self.table.forget(node);
+            if is_renumbered {
                 self.order = Permutation::default();
             }
         }
@@ -81,9 +89,11 @@ impl Swim {
         // An unknown member is added only by its own announcement.
         let Claim::Alive { metadata } = &rumour.claim else { return };
         if self.table.known() >= self.config.members_max {
-            return fx.note("swim members refused", 1);
+            fx.note("swim members refused", 1);
+            return;
         }
-        let (node, metadata) = (rumour.node, metadata.clone());
+        let node = rumour.node;
+        let metadata = metadata.clone();
         self.put(Member { node, state: State::Alive, incarnation: rumour.incarnation, metadata });
         fx.emit(Event::Joined(node));
         self.spread(rumour, fx);
@@ -101,6 +111,7 @@ impl Swim {
         let is_changed = member.metadata != known.metadata;
         let state = member.state;
         self.put(member);
+
         if self.suspicions.remove(&node).is_some() {
             fx.disarm(Timer::Suspicion(node));
         }
@@ -111,6 +122,7 @@ impl Swim {
         if !state.is_present() && known.state.is_present() {
             fx.arm(Timer::Forget(node), self.config.forget_after..=self.config.forget_after);
         }
+
         match (&rumour.claim, known.state) {
             (Claim::Alive { .. }, State::Suspect) => fx.emit(Event::Refuted(node)),
             (Claim::Suspect { by }, _) => self.suspect(node, *by, known.state != State::Suspect, cx, fx),
@@ -124,6 +136,7 @@ impl Swim {
         self.spread(rumour, fx);
     }
 
+    /// Starts the timeout of a suspect. `by` is the suspect itself if the accuser is not known.
     fn suspect(&mut self, node: NodeId, by: NodeId, is_news: bool, cx: &Context<'_>, fx: &mut Fx) {
         let present = self.table.present();
         let (least, most) = self.config.suspicion_bounds(present);
@@ -132,6 +145,7 @@ impl Swim {
         let can_be_confirmed =
             self.config.lifeguard.suspicion && others >= self.config.confirmations as usize;
         let needed = if can_be_confirmed { self.config.confirmations } else { 0 };
+
         let accuser = (by != node).then_some(by);
         let suspicion = Suspicion::new(accuser, cx.now, least, most, needed);
         let wait = suspicion.wait();
@@ -163,13 +177,14 @@ impl Swim {
         let contradicts = match &rumour.claim {
             Claim::Alive { metadata } => {
                 rumour.incarnation > self.incarnation
-                    || rumour.incarnation == self.incarnation && *metadata != self.metadata
+                    || (rumour.incarnation == self.incarnation && *metadata != self.metadata)
             }
             _ => rumour.incarnation >= self.incarnation,
         };
         if !contradicts {
             return;
         }
+
         if self.phase == Phase::Member && rumour.claim.state() != State::Alive {
             self.health.worsen(1);
             fx.note("swim refutations", 1);
@@ -188,20 +203,23 @@ impl Swim {
         } else {
             self.reserve.wanted = Some(wanted);
         }
+
         // Reserve early, so that a refutation seldom waits for the disk.
         let is_low = wanted.0.saturating_add(self.config.reservation / 2) > self.reserve.upto.0;
         if is_low && self.reserve.pending.is_none() && !self.config.flaws.forgetful_incarnation {
             let upto = Incarnation(wanted.0.saturating_add(self.config.reservation));
             let ticket = fx.write(Write::Reserve(upto));
-            self.reserve.pending = Some((ticket, upto));
+            self.reserve.pending = Some(Reservation { ticket, upto });
         }
         wanted
     }
 
     pub(super) fn on_durable(&mut self, durable: Ticket, fx: &mut Fx) {
-        let Some((ticket, upto)) = self.reserve.pending.filter(|(ticket, _)| *ticket <= durable) else {
+        let Some(Reservation { ticket, upto }) = self.reserve.pending else { return };
+        if ticket > durable {
             return;
-        };
+        }
+
         self.reserve.pending = None;
         self.reserve.upto = upto;
         fx.forget(ticket);
@@ -252,7 +270,8 @@ impl Swim {
     }
 
     pub(super) fn put(&mut self, member: Member) {
-        if self.table.put(member) {
+        let is_renumbered = self.table.put(member);
+        if is_renumbered {
             self.order = Permutation::default();
         }
     }

@@ -170,6 +170,7 @@ pub struct Swim {
     relays: BTreeMap<u64, IndirectPing>,
     suspicions: BTreeMap<NodeId, Suspicion>,
     rumours: Rumours,
+    /// Whether the timer of the next round of gossip is armed.
     gossiping: bool,
     /// No other member has sent its table yet.
     alone: bool,
@@ -183,10 +184,16 @@ pub struct Swim {
 struct Reserve {
     /// The highest one that may be used now.
     upto: Incarnation,
-    /// A write that is not durable yet, and the highest one that it allows.
-    pending: Option<(Ticket, Incarnation)>,
+    pending: Option<Reservation>,
     /// The incarnation to announce once it may be used.
     wanted: Option<Incarnation>,
+}
+
+/// A write that is not durable yet, and the highest incarnation that it allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Reservation {
+    ticket: Ticket,
+    upto: Incarnation,
 }
 
 type Fx<'a> = Effects<'a, Swim>;
@@ -355,7 +362,8 @@ impl Machine for Swim {
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         if self.phase == Phase::Left {
-            return self.answer_after_leaving(input, fx);
+            self.answer_after_leaving(input, fx);
+            return;
         }
         match input {
             Input::Start { saved } => self.start(&saved, fx),
@@ -378,12 +386,15 @@ impl Machine for Swim {
         view.text("phase", alloc::format!("{:?}", self.phase).to_lowercase());
         view.show("incarnation", self.incarnation.0);
         view.show("present", self.table.present());
+
         let belief = |member: &Member| (member.node, alloc::format!("{:?}", member.state));
         // The counts spare a large group the walk through its table.
         let is_calm = self.table.present() == self.table.known() && self.suspicions.is_empty();
-        let others =
-            self.table.members().take_while(|_| !is_calm).filter(|member| member.state != State::Alive);
-        let listed: Vec<_> = others.map(belief).take(LISTED_MAX).collect();
+        let mut listed = Vec::new();
+        if !is_calm {
+            let not_alive = self.table.members().filter(|member| member.state != State::Alive);
+            listed = not_alive.map(belief).take(LISTED_MAX).collect();
+        }
         view.pairs("not alive", listed.iter().cloned());
         view.list("probing", self.probe.as_ref().map(|probe| probe.target));
         view.list("suspicions", self.suspicions.keys().take(LISTED_MAX));
@@ -392,6 +403,7 @@ impl Machine for Swim {
         if self.config.flaws.refute_without_incarnation {
             view.text("_bug", "no-incarnations");
         }
+
         let beliefs = if self.table.known() <= BELIEFS_MAX {
             self.table.members().map(belief).collect()
         } else {

@@ -46,9 +46,12 @@ fn permute(key: u64, slots: u32, index: u32) -> u32 {
     let bits = (32 - slots.saturating_sub(1).leading_zeros()).max(2);
     let half = bits.div_ceil(2);
     let mask = (1_u64 << half) - 1;
-    let (mut left, mut right) = (u64::from(index) >> half, u64::from(index) & mask);
+    let mut left = u64::from(index) >> half;
+    let mut right = u64::from(index) & mask;
     for round in 0..ROUNDS {
-        (left, right) = (right, left ^ (mix(key ^ mix(round << 32 | right)) & mask));
+        let scrambled = left ^ (mix(key ^ mix(round << 32 | right)) & mask);
+        left = right;
+        right = scrambled;
     }
     (left << half | right) as u32
 }

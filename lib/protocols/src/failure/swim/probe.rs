@@ -42,11 +42,15 @@ impl Swim {
             return;
         }
         fx.disarm(Timer::Direct);
-        if let Some(probe) = self.probe.take().filter(|probe| !probe.answered) {
+        let ended = self.probe.take();
+        if let Some(probe) = ended
+            && !probe.answered
+        {
             fx.note("swim probes without answer", 1);
             self.health.worsen(1 + probe.silent.len() as u32);
             self.claim_unresponsive(probe.target, self.me, cx, fx);
         }
+
         if let Some(target) = self.next_target(fx) {
             self.probes += 1;
             let number = self.probes;
@@ -66,11 +70,12 @@ impl Swim {
         }
         // Search the rest of this order, then a whole new one.
         for _ in 0..2 {
-            while let Some(slot) = self.order.next() {
-                let member = self.table.slot(slot);
-                let target = member.filter(|m| m.state.is_present() && m.node != self.me);
-                if let Some(target) = target {
-                    return Some(target.node);
+            for slot in self.order.by_ref() {
+                if let Some(member) = self.table.slot(slot)
+                    && member.state.is_present()
+                    && member.node != self.me
+                {
+                    return Some(member.node);
                 }
             }
             self.order = Permutation::new(fx.entropy(), self.table.slots());
@@ -80,13 +85,10 @@ impl Swim {
 
     /// Asks helpers to ping the target, because it has not answered in time.
     pub(super) fn send_ping_requests(&mut self, fx: &mut Fx) {
-        let Some((number, target)) =
-            self.probe.as_ref().filter(|probe| !probe.answered).map(|probe| (probe.number, probe.target))
-        else {
-            return;
-        };
+        let Some(Probe { number, target, answered: false, .. }) = self.probe else { return };
         let helpers = self.choose_members("swim helper", self.config.helpers, &[target], fx);
-        let (period, timeout) = (self.config.period, self.config.timeout);
+        let period = self.config.period;
+        let timeout = self.config.timeout;
         let wants_nack = self.config.lifeguard.probe;
         let patience = wants_nack.then(|| self.health.scale(period - timeout));
         for helper in &helpers {
@@ -110,30 +112,35 @@ impl Swim {
         if target == self.me {
             // The target is this member.
             let rumours = self.rumours_for(requester, false);
-            return fx.send(requester, Message::Ack { probe, rumours });
+            fx.send(requester, Message::Ack { probe, rumours });
+            return;
         }
         if self.relays.len() >= self.config.relays_max {
-            return fx.note("swim relays refused", 1);
+            fx.note("swim relays refused", 1);
+            return;
         }
+
         self.probes += 1;
         let number = self.probes;
         let rumours = self.rumours_for(target, self.config.lifeguard.buddy);
         fx.send(target, Message::Ping { probe: number, rumours });
+
         let longest = self.config.period * (self.config.health_max + 1);
         let wanted = patience.unwrap_or(self.config.period).min(longest);
-        let early = wanted * NACK_AFTER_PERCENT / 100;
-        let (first, rest) =
-            if patience.is_some() { (early, wanted - early) } else { (wanted, Duration::ZERO) };
-        self.relays.insert(
-            number,
-            IndirectPing { requester, probe, target, is_nacked: patience.is_none(), after_nack: rest },
-        );
+        let wants_nack = patience.is_some();
+        let first = if wants_nack { wanted * NACK_AFTER_PERCENT / 100 } else { wanted };
+        let relay =
+            IndirectPing { requester, probe, target, is_nacked: !wants_nack, after_nack: wanted - first };
+        self.relays.insert(number, relay);
         fx.arm(Timer::Nack(number), first..=first);
     }
 
     /// Processes an ack for this member's probe, or passes it on to the requester.
     pub(super) fn on_ack(&mut self, number: u64, cx: &Context<'_>, fx: &mut Fx) {
-        if let Some(probe) = self.probe.as_mut().filter(|probe| probe.number == number && !probe.answered) {
+        if let Some(probe) = &mut self.probe
+            && probe.number == number
+            && !probe.answered
+        {
             probe.answered = true;
             probe.silent.clear();
             if self.health.score() > 0 {
@@ -152,7 +159,9 @@ impl Swim {
 
     /// A helper has answered, though the target has not.
     pub(super) fn on_nack(&mut self, helper: NodeId, number: u64) {
-        if let Some(probe) = self.probe.as_mut().filter(|probe| probe.number == number) {
+        if let Some(probe) = &mut self.probe
+            && probe.number == number
+        {
             probe.silent.retain(|silent| *silent != helper);
         }
     }
@@ -166,9 +175,8 @@ impl Swim {
             return;
         }
         relay.is_nacked = true;
-        let (requester, probe, rest) = (relay.requester, relay.probe, relay.after_nack);
-        fx.send(requester, Message::Nack { probe });
-        fx.arm(Timer::Nack(number), rest..=rest);
+        fx.send(relay.requester, Message::Nack { probe: relay.probe });
+        fx.arm(Timer::Nack(number), relay.after_nack..=relay.after_nack);
     }
 
     /// The rumours for a message to `to`. If that member is considered failed or left, the first
@@ -186,7 +194,8 @@ impl Swim {
             };
             rumours.push(Rumour { node: to, incarnation: member.incarnation, claim });
         }
-        let room = self.config.rumours_max - rumours.len().min(self.config.rumours_max);
+
+        let room = self.config.rumours_max.saturating_sub(rumours.len());
         let except = (!rumours.is_empty()).then_some(to);
         let transmissions = self.config.transmissions(self.present());
         self.rumours.take(room, transmissions, except, &mut rumours);

@@ -12,14 +12,20 @@ use synod_machine::NodeId;
 
 use super::types::Rumour;
 
-/// How often a rumour was sent, then its age.
-type Rank = (u32, Reverse<u64>);
+/// The place of a rumour in the order of sending: the least often sent first, then the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Rank {
+    sent: u32,
+    heard: Reverse<u64>,
+}
 
 /// The rumours that are still spread.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Rumours {
     known: BTreeMap<NodeId, (Rank, Rumour)>,
+    /// The members in `known`, in the order in which their rumours are sent.
     order: BTreeSet<(Rank, NodeId)>,
+    /// Counts the rumours that were added.
     heard: u64,
 }
 
@@ -28,7 +34,7 @@ impl Rumours {
     pub(super) fn push(&mut self, rumour: Rumour) {
         self.remove(rumour.node);
         self.heard += 1;
-        let rank = (0, Reverse(self.heard));
+        let rank = Rank { sent: 0, heard: Reverse(self.heard) };
         self.order.insert((rank, rumour.node));
         self.known.insert(rumour.node, (rank, rumour));
     }
@@ -61,11 +67,11 @@ impl Rumours {
             self.order.iter().filter(|(_, node)| Some(*node) != except).take(most).copied().collect();
         for (rank, node) in chosen {
             self.order.remove(&(rank, node));
-            let taken = (rank.0 + 1, rank.1);
+            let taken = Rank { sent: rank.sent + 1, ..rank };
             let (known, rumour) = self.known.get_mut(&node).expect("every rumour in the order is stored");
             out.push(rumour.clone());
             *known = taken;
-            if taken.0 < transmissions {
+            if taken.sent < transmissions {
                 self.order.insert((taken, node));
             } else {
                 self.known.remove(&node);

@@ -56,7 +56,8 @@ impl Suspicion {
         }
         let share =
             libm::log(f64::from(self.confirmations()) + 1.0) / libm::log(f64::from(self.needed) + 1.0);
-        self.most.saturating_sub((self.most - self.least).mul_f64(share)).max(self.least)
+        let shortening = (self.most - self.least).mul_f64(share);
+        self.most.saturating_sub(shortening).max(self.least)
     }
 
     /// The rest of the timeout.

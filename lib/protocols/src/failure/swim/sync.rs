@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use synod_machine::{Context, NodeId, RequestId};
 
-use super::types::{Claim, Incarnation, Member, Message, Phase, Reply, Rumour, State, Timer};
+use super::types::{Claim, Member, Message, Phase, Reply, Rumour, State, Timer};
 use super::{Fx, Swim};
 
 /// The most bytes in one part of a table, so that it fits into a UDP datagram.
@@ -23,19 +23,17 @@ impl Swim {
         // because this is the only way to recover lost rumours.
         let seed = if self.alone { self.choose_seed(fx) } else { None };
         let partner = self.choose_member("swim sync", seed.as_slice(), fx);
-        let failed = self.table.failed().len() as u32;
-        let lost = if failed == 0 { None } else { Some(fx.choose("swim reconnect", failed)) };
-        let lost = lost.and_then(|index| self.table.failed().nth(index as usize));
-        let lost = lost.filter(|lost| seed != Some(*lost));
+        let lost = self.choose_failed(fx).filter(|lost| seed != Some(*lost));
         for to in seed.into_iter().chain(partner).chain(lost) {
             self.send_table(to, true, fx);
         }
+
         let period = self.config.period;
-        match self.config.sync_interval {
-            _ if self.alone && !self.seeds.is_empty() => fx.arm(Timer::Sync, period..=period * 2),
+        if self.alone && !self.seeds.is_empty() {
+            fx.arm(Timer::Sync, period..=period * 2);
+        } else if let Some(interval) = self.config.sync_interval {
             // Randomised, or members that started together would always compare at the same time.
-            Some(interval) => fx.arm(Timer::Sync, interval * 3 / 4..=interval * 5 / 4),
-            None => {}
+            fx.arm(Timer::Sync, interval * 3 / 4..=interval * 5 / 4);
         }
     }
 
@@ -57,8 +55,18 @@ impl Swim {
         self.seeds.iter().filter(|seed| **seed != self.me).nth(index).copied()
     }
 
+    fn choose_failed(&self, fx: &mut Fx) -> Option<NodeId> {
+        let failed = self.table.failed().len() as u32;
+        if failed == 0 {
+            return None;
+        }
+        let index = fx.choose("swim reconnect", failed) as usize;
+        self.table.failed().nth(index)
+    }
+
     fn send_table(&self, to: NodeId, reply: bool, fx: &mut Fx) {
-        let (mut piece, mut bytes) = (Vec::new(), 0);
+        let mut piece = Vec::new();
+        let mut bytes = 0;
         for member in self.table.members() {
             let more = MEMBER_BYTES_MAX + member.metadata.len();
             let is_full = piece.len() >= self.config.sync_members_max || bytes + more > SYNC_BYTES_MAX;
@@ -98,25 +106,26 @@ impl Swim {
 
     fn on_sync_member(&mut self, from: NodeId, theirs: Member, cx: &Context<'_>, fx: &mut Fx) {
         let Member { node, state, incarnation, metadata } = theirs;
-        let ours = self.table.get(node).map(|member| (member.incarnation, member.state));
+        let ours = self.table.get(node);
+        let is_ahead = ours.is_none_or(|ours| incarnation > ours.incarnation);
+        let is_present_here = ours.is_some_and(|ours| ours.state.is_present());
+
         // A table does not name the accuser of a suspect. If its sender or this member counted as
         // the accuser, hearsay would confirm a suspicion, and the suspect would have less time.
         let by = node;
         let mut hear = |claim: Claim| self.on_rumour(Rumour { node, incarnation, claim }, cx, fx);
-        let is_ahead = |ours: Option<(Incarnation, State)>| ours.is_none_or(|(known, _)| incarnation > known);
+
         match state {
             State::Alive => hear(Claim::Alive { metadata }),
             State::Suspect => {
                 // The member must have announced itself before it was suspected.
-                if is_ahead(ours) {
+                if is_ahead {
                     hear(Claim::Alive { metadata });
                 }
                 hear(Claim::Suspect { by });
             }
             // The table may be old, so a member that is present here gets a chance to refute.
-            State::Failed if ours.is_some_and(|(_, state)| state.is_present()) => {
-                hear(Claim::Suspect { by });
-            }
+            State::Failed if is_present_here => hear(Claim::Suspect { by }),
             State::Failed => hear(Claim::Failed { by: from }),
             State::Left => hear(Claim::Left),
         }
@@ -132,6 +141,7 @@ impl Swim {
             fx.disarm(Timer::Suspicion(node));
         }
         self.probe = None;
+
         if let Some(known) = self.table.get(self.me) {
             let member = Member { state: State::Left, ..known.clone() };
             self.put(member);

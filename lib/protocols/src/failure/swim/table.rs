@@ -37,7 +37,7 @@ pub struct Table {
 impl Table {
     /// A table with a base that may be shared. If a node occurs twice the first entry counts.
     pub fn new(base: Arc<[Member]>) -> Self {
-        let is_ordered = base.windows(2).all(|pair| pair[0].node < pair[1].node);
+        let is_ordered = base.is_sorted_by(|member, next| member.node < next.node);
         let base = if is_ordered { base } else { ordered(&base) };
         let failed = base.iter().filter(|member| member.state == State::Failed);
         Table {
@@ -63,8 +63,12 @@ impl Table {
         // Both are ordered by node, so one pass over each is enough.
         let mut changed = self.changed.iter().peekable();
         let of_base = self.base.iter().filter_map(move |member| {
+            // Skips the members that joined, which are not in the base.
             while changed.next_if(|(node, _)| **node < member.node).is_some() {}
-            changed.next_if(|(node, _)| **node == member.node).map_or(Some(member), |(_, new)| new.as_ref())
+            match changed.next_if(|(node, _)| **node == member.node) {
+                Some((_, new)) => new.as_ref(),
+                None => Some(member),
+            }
         });
         of_base.chain(self.joined.iter().filter_map(|node| self.get(*node)))
     }
@@ -121,14 +125,22 @@ impl Table {
         let node = member.node;
         let before = self.get(node).map(|known| known.state);
         let had_slot = self.changed.contains_key(&node) || self.in_base(node).is_some();
-        self.known += usize::from(before.is_none());
-        self.present -= usize::from(before.is_some_and(State::is_present));
-        self.present += usize::from(member.state.is_present());
+
+        if before.is_none() {
+            self.known += 1;
+        }
+        if before.is_some_and(State::is_present) {
+            self.present -= 1;
+        }
+        if member.state.is_present() {
+            self.present += 1;
+        }
         if member.state == State::Failed {
             self.failed.insert(node);
         } else {
             self.failed.remove(&node);
         }
+
         if !had_slot {
             self.joined.push(node);
         }
@@ -143,7 +155,9 @@ impl Table {
     /// Removes a member. Returns whether slots were renumbered.
     pub(super) fn forget(&mut self, node: NodeId) -> bool {
         let Some(member) = self.get(node) else { return false };
-        self.present -= usize::from(member.state.is_present());
+        if member.state.is_present() {
+            self.present -= 1;
+        }
         self.known -= 1;
         self.failed.remove(&node);
         // Its slot stays empty until the next merge, because an order of slots may be in use.
@@ -156,6 +170,7 @@ impl Table {
         Some(&self.base[index])
     }
 
+    /// Makes a new base if there are many differences. Returns whether it did.
     fn merge_changes(&mut self) -> bool {
         if self.changed.len() <= CHANGES_MIN.max(self.base.len() / 4) {
             return false;

@@ -95,7 +95,7 @@ impl Terms {
         Terms { gives: direction.pushes(), wants: direction.pulls() }
     }
 
-    /// The same terms as seen by the other site.
+    /// The terms as the other site sees them.
     pub const fn reversed(self) -> Self {
         Terms { gives: self.wants, wants: self.gives }
     }
@@ -175,12 +175,11 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
     pub fn answer(&self, message: &Message<K, V>) -> Vec<Message<K, V>> {
         match message {
             Message::Everything { terms, range, entries } => {
-                let theirs = entries.iter().map(|(key, entry)| (key, entry.version())).collect();
-                if terms.wants {
-                    in_messages(self.newer(*range, &theirs), Message::Entries)
-                } else {
-                    Vec::new()
+                if !terms.wants {
+                    return Vec::new();
                 }
+                let theirs = entries.iter().map(|(key, entry)| (key, entry.version())).collect();
+                in_messages(self.newer(*range, &theirs), Message::Entries)
             }
             Message::Versions { terms, range, versions } => self.compare(*terms, *range, versions),
             Message::Root { terms, digest } => {
@@ -201,11 +200,16 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
 
     /// The message for a range that differs: its versions if it is small, otherwise its children.
     fn descend(&self, terms: Terms, range: Range) -> Message<K, V> {
-        let few = self.replica.in_range(range).take(SMALL_RANGE_KEYS + 1).count() <= SMALL_RANGE_KEYS;
-        if few || self.replica.tree().is_leaf(range) {
+        if !self.needs_dividing(range, SMALL_RANGE_KEYS) {
             return self.versions(terms, range);
         }
         Message::Tree { terms, range, children: self.replica.tree().children(range) }
+    }
+
+    /// Whether a range has more than `keys_max` keys, and the tree divides it further.
+    fn needs_dividing(&self, range: Range, keys_max: usize) -> bool {
+        let has_more = self.replica.in_range(range).nth(keys_max).is_some();
+        has_more && !self.replica.tree().is_leaf(range)
     }
 
     /// Compares the versions of a range: sends what the other side lacks, and asks for what this
@@ -235,6 +239,7 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
         self.spreading(newer)
     }
 
+    /// Copies the entries that may be sent: all but dormant certificates.
     fn spreading<'e>(&self, entries: impl Iterator<Item = (&'e K, &'e Entry<V>)>) -> Vec<(K, Entry<V>)>
     where
         K: 'e,
@@ -263,11 +268,10 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
         let mut pieces = Vec::new();
         let mut open = vec![range];
         while let Some(range) = open.pop() {
-            let few = self.replica.in_range(range).take(ITEMS_MAX + 1).count() <= ITEMS_MAX;
-            if few || self.replica.tree().is_leaf(range) {
-                pieces.push(range);
-            } else {
+            if self.needs_dividing(range, ITEMS_MAX) {
                 open.extend(range.children());
+            } else {
+                pieces.push(range);
             }
         }
         pieces

@@ -129,7 +129,10 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
     /// No resurrection: the versions of a site never go back while it is up.
     pub(super) fn check_versions(&self, latest: &mut Latest<K>, node: NodeId) -> Result<(), BrokenInvariant> {
         for (key, found) in self.replica.entries().map(|(key, entry)| (key, entry.version())) {
-            if let Some(before) = latest.insert((node, key.clone()), found).filter(|before| *before > found) {
+            let before = latest.insert((node, key.clone()), found);
+            if let Some(before) = before
+                && before > found
+            {
                 let sentence = format!("{node} had key {key:?} at {before:?}, and went back to {found:?}");
                 return Err(BrokenInvariant::new("no resurrection", sentence));
             }

@@ -152,8 +152,10 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
                 (key.clone(), self.replica.delete(key, retention, wall))
             }
         };
-        let ticket = self.write(&key, fx);
-        self.unsynced = ticket.or(self.unsynced);
+
+        if let Some(ticket) = self.write(&key, fx) {
+            self.unsynced = Some(ticket);
+        }
         self.spread_rumor(key, fx);
         self.when_durable(fx, |fx| fx.reply(id, Reply::Written(entry.stamp)));
     }
@@ -177,7 +179,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         wall: Duration,
         fx: &mut Effects<'_, Self>,
     ) -> (Vec<(K, EntryVersion)>, Vec<(K, EntryVersion)>) {
-        let (mut needed, mut known) = (Vec::new(), Vec::new());
+        let mut needed = Vec::new();
+        let mut known = Vec::new();
         for (key, entry) in entries {
             let version = entry.version();
             match self.replica.apply(key.clone(), entry, wall) {
@@ -230,11 +233,13 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         // A rumor ends when its version was replaced or became dormant.
         let Self { hot, replica, .. } = self;
         hot.retain(|key, hot| replica.entry(key).is_some_and(|entry| entry.version() == hot.version));
+
         let keys = self.hot.keys().take(ITEMS_MAX);
         let entries: Vec<(K, Entry<V>)> =
             keys.filter_map(|key| Some((key.clone(), self.replica.entry(key)?.clone()))).collect();
         let versions: Vec<(K, EntryVersion)> =
             entries.iter().map(|(key, entry)| (key.clone(), entry.version())).collect();
+
         fx.note("gossip.rumors", entries.len() as u64);
         self.when_durable(fx, |fx| fx.send(to, Message::Rumors { entries, feedback: policy.feedback }));
         if !policy.feedback {
@@ -256,7 +261,9 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         };
         for (key, version) in versions {
             let Some(hot) = self.hot.get_mut(key).filter(|hot| hot.version == *version) else { continue };
-            if !hot.interest.contacted(&policy, needed, &mut || fx.choose("coin", sides) == 0) {
+            let mut coin = || fx.choose("coin", sides) == 0;
+            let is_still_hot = hot.interest.contacted(&policy, needed, &mut coin);
+            if !is_still_hot {
                 self.hot.remove(key);
                 fx.note("gossip.removed", 1);
                 fx.emit(Event::Removed(key.clone()));
@@ -299,7 +306,9 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         }
         let answers = Exchange { replica: &self.replica, wall }.answer(&message);
         self.when_durable(fx, |fx| {
-            answers.into_iter().for_each(|answer| fx.send(from, Message::Exchange(answer)));
+            for answer in answers {
+                fx.send(from, Message::Exchange(answer));
+            }
         });
     }
 
@@ -309,7 +318,9 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         let AntiEntropy { direction, comparison } = anti_entropy;
         let messages = Exchange { replica: &self.replica, wall }.begin(direction, comparison);
         self.when_durable(fx, |fx| {
-            messages.into_iter().for_each(|message| fx.send(partner, Message::Exchange(message)));
+            for message in messages {
+                fx.send(partner, Message::Exchange(message));
+            }
         });
     }
 
@@ -318,9 +329,11 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         if peers.is_empty() {
             return None;
         }
-        peers.get(fx.choose(label, peers.len() as u32) as usize).copied()
+        let index = fx.choose(label, peers.len() as u32);
+        peers.get(index as usize).copied()
     }
 
+    /// Logs the current version of a key, if it has one. Returns the write that makes it durable.
     fn write(&mut self, key: &K, fx: &mut Effects<'_, Self>) -> Option<Ticket> {
         let entry = self.replica.entry(key)?.clone();
         let ticket = fx.write((key.clone(), entry));
@@ -335,7 +348,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
     fn compact(&mut self, fx: &mut Effects<'_, Self>) -> Option<Ticket> {
         let entries = self.replica.entries().map(|(key, entry)| (key.clone(), entry.clone()));
         let tickets: Vec<Ticket> = entries.map(|write| fx.write(write)).collect();
-        fx.forget(*tickets.first()?);
+        let first = tickets.first()?;
+        fx.forget(*first);
         self.logged = tickets.len() as u64;
         tickets.last().copied()
     }
@@ -402,16 +416,17 @@ impl<K: Data + Ord, V: Data> Machine for Epidemic<K, V> {
     }
 
     fn inspect(&self, view: &mut View) {
+        /// The most keys that a picture gets.
+        const SHOWN_MAX: usize = 4;
+
         view.show("keys", self.replica.len());
         view.list("hot", self.hot.keys());
         view.show("digest", self.replica.tree().digest(Range::ALL));
         let text = |entry: &super::replica::Entry<V>| {
             entry.value().map_or("deleted".into(), |value| alloc::format!("{value:?}"))
         };
-        view.pairs(
-            "_copies",
-            self.replica.entries().take(4).map(|(key, entry)| (alloc::format!("key {key:?}"), text(entry))),
-        );
+        let shown = self.replica.entries().take(SHOWN_MAX);
+        view.pairs("_copies", shown.map(|(key, entry)| (alloc::format!("key {key:?}"), text(entry))));
     }
 
     fn is_routine_message(message: &Self::Message) -> bool {

@@ -189,14 +189,17 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
     fn apply_checked(&mut self, key: K, entry: Entry<V>, wall: Duration) -> Applied {
         // The next update here must win over everything that is known here.
         let _ = self.clock.receive(entry.stamp.time, wall, STAMP_AHEAD_MAX);
+
         let expired = !self.spreads(&entry, wall) && !self.retains(&entry, wall);
         let version = entry.version();
         let applied = match self.entries.get_mut(&key) {
             Some(known) if known.version() == version => return Applied::Known,
             Some(known) if known.version() > version => {
                 let active = self.lifetimes.active;
-                let dormant = |c: &Certificate| wall >= c.activated.saturating_add(active);
+                let dormant =
+                    |certificate: &Certificate| wall >= certificate.activated.saturating_add(active);
                 match &mut known.content {
+                    // An older version meets a dormant certificate, which is reactivated.
                     Content::Death(certificate) if known.stamp > entry.stamp && dormant(certificate) => {
                         certificate.activated = wall;
                         Applied::Awakened
@@ -244,7 +247,9 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
 
     fn store(&mut self, key: K, content: Content<V>, wall: Duration) -> Entry<V> {
         // A new version must be later than the old one, even if that came from a wrong clock.
-        if let Some(known) = self.entries.get(&key).filter(|known| known.stamp.time > self.clock.now()) {
+        if let Some(known) = self.entries.get(&key)
+            && known.stamp.time > self.clock.now()
+        {
             self.clock = HybridClock::at(known.stamp.time);
         }
         let stamp = Stamp { time: self.clock.tick(wall), site: self.site };
@@ -272,6 +277,7 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
         } else {
             keys.remove(key);
         }
+
         if keys.is_empty() {
             self.positions.remove(&position);
             self.tree.put(position, 0);

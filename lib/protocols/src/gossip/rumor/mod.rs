@@ -139,7 +139,10 @@ impl Interest {
                 self.useless = if counts { self.useless + 1 } else { 0 };
                 self.useless < k
             }
-            Removal::Coin(_) => !(counts && coin()),
+            Removal::Coin(_) => {
+                let loses_interest = counts && coin();
+                !loses_interest
+            }
         }
     }
 

@@ -111,10 +111,12 @@ impl Config {
         if copies == 0 || copies > nodes {
             return Err(ConfigError::Copies { copies, nodes });
         }
-        match [read, write].into_iter().find(|quorum| *quorum == 0 || *quorum > copies) {
-            Some(quorum) => Err(ConfigError::Quorum { quorum, copies }),
-            None => Ok(()),
+        for quorum in [read, write] {
+            if quorum == 0 || quorum > copies {
+                return Err(ConfigError::Quorum { quorum, copies });
+            }
         }
+        Ok(())
     }
 
     /// Whether every read quorum intersects every write quorum: R + W > N.

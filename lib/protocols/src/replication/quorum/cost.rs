@@ -28,5 +28,6 @@ pub fn within_versions(copies: u64, read: u64, write: u64, k: u32) -> f64 {
     let missed: f64 = (0..read)
         .map(|taken| copies.saturating_sub(write + taken) as f64 / (copies - taken) as f64)
         .product();
-    1.0 - (0..k).map(|_| missed).product::<f64>()
+    let all_missed: f64 = (0..k).map(|_| missed).product();
+    1.0 - all_missed
 }

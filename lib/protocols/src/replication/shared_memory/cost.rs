@@ -50,7 +50,8 @@ pub fn linearizable_read_bound(uncertainty: Duration) -> Duration {
     uncertainty / 4
 }
 
-/// The same for the longest write.
+/// Linearizability: the longest write takes at least this time, under the conditions of
+/// [`linearizable_read_bound`].
 pub fn linearizable_write_bound(uncertainty: Duration) -> Duration {
     uncertainty / 2
 }

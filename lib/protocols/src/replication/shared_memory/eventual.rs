@@ -8,13 +8,16 @@ impl Replica {
         self.clock += 1;
         let version = Version { stamp: Stamp { counter: self.clock, writer: self.me }, value };
         self.copies.insert(key, version);
-        self.peers.iter().for_each(|peer| fx.send(*peer, Message::Mail { key, version }));
+        for peer in &self.peers {
+            fx.send(*peer, Message::Mail { key, version });
+        }
     }
 
     /// Takes over another node's version if it is later.
     pub(super) fn merge(&mut self, key: Key, version: Version, fx: &mut Fx<'_>) {
         if version.stamp.counter > credible_max(self.clock) {
-            return fx.note("memory.nonsense", 1);
+            fx.note("memory.nonsense", 1);
+            return;
         }
         self.clock = self.clock.max(version.stamp.counter);
         let copy = self.copies.entry(key).or_default();

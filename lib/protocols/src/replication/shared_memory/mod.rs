@@ -165,6 +165,7 @@ impl Replica {
             delayed: BTreeMap::new(),
             clock: 0,
         };
+
         let sequencer = replica.sequencer();
         let has_channel = |peer: &NodeId| match replica.config.level {
             Level::Linearizable | Level::Sequential => me == sequencer || *peer == sequencer,
@@ -211,11 +212,12 @@ impl Replica {
         match (self.config.level, command) {
             (Level::Linearizable | Level::Sequential, _) => self.order(id, command, fx),
             (_, Command::Read(key)) => fx.reply(id, Reply::Value(self.value(key))),
-            (level, Command::Write(key, value)) => {
-                match level {
-                    Level::Eventual => self.write_eventual(key, value, fx),
-                    _ => self.write_causal(key, value, fx),
-                }
+            (Level::Causal, Command::Write(key, value)) => {
+                self.write_causal(key, value, fx);
+                fx.reply(id, Reply::Written);
+            }
+            (Level::Eventual, Command::Write(key, value)) => {
+                self.write_eventual(key, value, fx);
                 fx.reply(id, Reply::Written);
             }
         }
@@ -237,7 +239,9 @@ impl Replica {
             }
             (None, Message::Mail { key, version }) if is_eventual => self.merge(key, version, fx),
             (None, Message::Copies(copies)) if is_eventual => {
-                copies.into_iter().for_each(|(key, version)| self.merge(key, version, fx));
+                for (key, version) in copies {
+                    self.merge(key, version, fx);
+                }
             }
             _ => fx.note("memory.nonsense", 1),
         }
@@ -245,7 +249,8 @@ impl Replica {
 
     /// Handles the next packet of a channel.
     fn take(&mut self, from: NodeId, body: Body, fx: &mut Fx<'_>) {
-        let (is_causal, sequencer) = (self.config.level == Level::Causal, self.sequencer());
+        let is_causal = self.config.level == Level::Causal;
+        let sequencer = self.sequencer();
         match body {
             Body::Request(command) if !is_causal && self.me == sequencer => self.sequence(from, command, fx),
             Body::Order { origin, command } if !is_causal && from == sequencer => {
@@ -260,7 +265,8 @@ impl Replica {
     /// copies.
     fn exchange(&mut self, fx: &mut Fx<'_>) {
         if self.config.level == Level::Eventual && !self.peers.is_empty() {
-            let peer = self.peers[fx.choose("memory.peer", self.peers.len() as u32) as usize];
+            let index = fx.choose("memory.peer", self.peers.len() as u32);
+            let peer = self.peers[index as usize];
             fx.send(peer, Message::Copies(self.copies.clone()));
         }
         for (peer, channel) in &self.channels {
@@ -311,18 +317,23 @@ impl Machine for Replica {
             view.text("applied", &self.applied);
             view.show("delayed", self.delayed.values().map(VecDeque::len).sum::<usize>());
         }
-        // A bare number would look like the value beside it.
-        let waiting = match self.waiting.len() {
-            0 => None,
-            1 => Some(("waiting".into(), "1 request".into())),
-            count => Some(("waiting".into(), alloc::format!("{count} requests"))),
-        };
-        let copies = self.copies().map(|(key, value)| (alloc::format!("{key}"), alloc::format!("{value:?}")));
+
         let level = self.config.level;
-        view.pairs(
-            "_copies",
-            copies.chain(waiting).map(|(name, value)| (alloc::format!("{level:?}/{name}"), value)),
-        );
-        view.waits_for(Some(self.sequencer()).filter(|node| *node != self.me && !self.waiting.is_empty()));
+        let mut copies = Vec::new();
+        for (key, value) in self.copies() {
+            copies.push((alloc::format!("{level:?}/{key}"), alloc::format!("{value:?}")));
+        }
+        if !self.waiting.is_empty() {
+            // A bare number would look like the value beside it.
+            let requests = match self.waiting.len() {
+                1 => "1 request".into(),
+                count => alloc::format!("{count} requests"),
+            };
+            copies.push((alloc::format!("{level:?}/waiting"), requests));
+        }
+        view.pairs("_copies", copies);
+
+        let waits_for_sequencer = self.sequencer() != self.me && !self.waiting.is_empty();
+        view.waits_for(waits_for_sequencer.then_some(self.sequencer()));
     }
 }

@@ -1,7 +1,5 @@
 //! Linearizable and sequential: a sequencer puts operations into one order.
 
-use alloc::vec::Vec;
-
 use synod_machine::{NodeId, RequestId};
 
 use super::{Body, Command, Fx, Level, Replica, Reply, Timer};
@@ -20,24 +18,33 @@ pub(super) struct Waiting {
 impl Replica {
     /// Gives an operation its place in the total order, or answers a read that needs none.
     pub(super) fn order(&mut self, id: RequestId, command: Command, fx: &mut Fx<'_>) {
-        let (is_read, has_fast_writes) = (command.is_read(), self.config.has_fast_writes());
+        let is_read = command.is_read();
+        let has_fast_writes = self.config.has_fast_writes();
         let is_local = is_read && self.config.level == Level::Sequential;
         if is_local && (!has_fast_writes || self.waiting.is_empty()) {
-            return fx.reply(id, self.result(command));
+            fx.reply(id, self.result(command));
+            return;
         }
+
         let is_answered = has_fast_writes && !is_read;
         self.serial += 1;
-        let (serial, client) = (self.serial, (!is_answered).then_some(id));
+        let serial = self.serial;
+        let client = if is_answered { None } else { Some(id) };
         self.waiting.push_back(Waiting { serial, client, command, is_local });
         if is_answered {
             fx.reply(id, Reply::Written);
         } else {
             fx.arm(Timer::GiveUp(serial), self.config.patience..=self.config.patience);
         }
-        match self.sequencer() {
-            _ if is_local => {}
-            sequencer if sequencer == self.me => self.sequence(self.me, command, fx),
-            sequencer => self.send(sequencer, Body::Request(command), fx),
+
+        if is_local {
+            return;
+        }
+        let sequencer = self.sequencer();
+        if sequencer == self.me {
+            self.sequence(self.me, command, fx);
+        } else {
+            self.send(sequencer, Body::Request(command), fx);
         }
     }
 
@@ -61,26 +68,34 @@ impl Replica {
         if origin != self.me {
             return;
         }
-        let is_it = |waiting: &Waiting| !waiting.is_local && waiting.command == command;
-        let Some(index) = self.waiting.iter().position(is_it) else { return fx.note("memory.nonsense", 1) };
+
+        let is_delivered = |waiting: &Waiting| !waiting.is_local && waiting.command == command;
+        let Some(index) = self.waiting.iter().position(is_delivered) else {
+            fx.note("memory.nonsense", 1);
+            return;
+        };
         // Operations of one node keep their order, so there is none before it, unless a peer has
         // sent nonsense in its place.
-        let lost: Vec<Waiting> = self.waiting.drain(..index).collect();
-        lost.into_iter().for_each(|waiting| finish(waiting, Reply::Unavailable, fx));
-        let mut next = self.waiting.pop_front();
-        while let Some(waiting) = next {
-            let reply = self.result(waiting.command);
-            finish(waiting, reply, fx);
-            // Reads that waited only for this write.
-            let is_free = self.waiting.front().is_some_and(|waiting| waiting.is_local);
-            next = if is_free { self.waiting.pop_front() } else { None };
+        for lost in self.waiting.drain(..index) {
+            finish(lost, Reply::Unavailable, fx);
+        }
+
+        if let Some(delivered) = self.waiting.pop_front() {
+            finish(delivered, self.result(command), fx);
+        }
+        // Reads that waited only for this write.
+        while let Some(read) = self.waiting.pop_front_if(|waiting| waiting.is_local) {
+            let reply = self.result(read.command);
+            finish(read, reply, fx);
         }
     }
 
     /// The client has waited long enough. Its operation may still take effect.
     pub(super) fn give_up(&mut self, serial: u64, fx: &mut Fx<'_>) {
         let waiting = self.waiting.iter_mut().find(|waiting| waiting.serial == serial);
-        if let Some(id) = waiting.and_then(|waiting| waiting.client.take()) {
+        if let Some(waiting) = waiting
+            && let Some(id) = waiting.client.take()
+        {
             fx.note("memory.unavailable", 1);
             fx.reply(id, Reply::Unavailable);
         }

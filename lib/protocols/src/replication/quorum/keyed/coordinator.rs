@@ -54,9 +54,15 @@ impl<K: RingKey> Quorum<K> {
             };
             sets.insert(alloc::format!("_{kind} {key:?}"), answered);
         }
-        sets.into_iter().for_each(|(name, answered)| view.list(&name, answered));
+        for (name, answered) in sets {
+            view.list(&name, answered);
+        }
+
         // A write that has its quorum goes on to the last copy, but its client no longer waits.
-        let is_open = |operation: &&Operation<K>| !matches!(&operation.phase, Phase::Store { at, .. } if at.len() >= self.config.write);
+        let is_open = |operation: &&Operation<K>| match &operation.phase {
+            Phase::Store { at, .. } => at.len() < self.config.write,
+            Phase::Fetch { .. } | Phase::Repair { .. } => true,
+        };
         let silent = self.operations.values().filter(is_open).flat_map(Operation::silent);
         view.waits_for(silent.filter(|node| *node != self.me));
     }
@@ -90,6 +96,8 @@ impl<K: RingKey> Quorum<K> {
         self.next
     }
 
+    /// Begins a read, or the first phase of a register's write: asks the key's nodes for their
+    /// copies.
     fn collect(&mut self, id: RequestId, key: K, purpose: Purpose, fx: &mut Fx<'_, K>) {
         let preference = self.preference(&key);
         let phase = Phase::Fetch { copies: BTreeMap::new(), purpose };
@@ -101,8 +109,10 @@ impl<K: RingKey> Quorum<K> {
     fn put(&mut self, id: RequestId, key: K, value: Bytes, seen: &VersionVector, fx: &mut Fx<'_, K>) {
         let preference = self.preference(&key);
         if !preference.contains(&self.me) {
-            return fx.reply(id, Reply::NotAReplica { preference });
+            fx.reply(id, Reply::NotAReplica { preference });
+            return;
         }
+
         let mut siblings = match self.copies.get(&key) {
             Some(VersionedValue::Siblings(siblings)) => siblings.clone(),
             _ => Siblings::default(),
@@ -110,10 +120,13 @@ impl<K: RingKey> Quorum<K> {
         // A client's context comes from a read, so impossible parts of it are ignored.
         let seen = seen.credible_to(siblings.context()).map(|(node, counter)| (*node, counter)).collect();
         let dot: Dot = siblings.put(self.me, &seen, value);
-        let (copy, reply) = (VersionedValue::Siblings(siblings), Reply::Written { dot: Some(dot) });
+        let copy = VersionedValue::Siblings(siblings);
+        let reply = Reply::Written { dot: Some(dot) };
         if weight(&copy) > K::SIBLINGS_BYTES_MAX / self.config.copies {
-            return fx.reply(id, Reply::Full);
+            fx.reply(id, Reply::Full);
+            return;
         }
+
         let phase = Phase::Store { copy, at: BTreeSet::new(), reply };
         let serial = self.begin(Operation { id, key, preference, stand_ins: BTreeMap::new(), phase }, fx);
         // This node stores its own copy first. The dot must never be used again, so it must be
@@ -124,17 +137,17 @@ impl<K: RingKey> Quorum<K> {
     /// Sends the requests of the current phase to all nodes that have not answered.
     fn send_requests(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
-        let (key, phase) = (operation.key.clone(), operation.phase.clone());
+        let key = operation.key.clone();
+        let phase = operation.phase.clone();
         let asked: Vec<NodeId> = operation.asked().collect();
         for node in asked {
-            match &phase {
-                Phase::Fetch { copies, .. } if !copies.contains_key(&node) => {
-                    self.fetch_copy(node, serial, &key, fx)
-                }
-                Phase::Repair { copies, .. } if !copies.contains(&node) => {
-                    self.fetch_copy(node, serial, &key, fx)
-                }
-                _ => {}
+            let owes_copy = match &phase {
+                Phase::Fetch { copies, .. } => !copies.contains_key(&node),
+                Phase::Repair { copies, .. } => !copies.contains(&node),
+                Phase::Store { .. } => false,
+            };
+            if owes_copy {
+                self.fetch_copy(node, serial, &key, fx);
             }
         }
         if let Phase::Store { .. } = phase {
@@ -156,20 +169,26 @@ impl<K: RingKey> Quorum<K> {
     fn send_copies(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
         let Phase::Store { copy, at, .. } = &operation.phase else { return };
-        let (key, copy) = (operation.key.clone(), copy.clone());
-        let mut to: Vec<(NodeId, Option<NodeId>)> =
-            operation.asked().map(|node| (node, operation.owner_for(node))).collect();
-        to.retain(|(node, _)| !at.contains(node));
+        let key = operation.key.clone();
+        let copy = copy.clone();
+        // Each receiver, and the node that it stands in for.
+        let lacking = operation.asked().filter(|node| !at.contains(node));
+        let to: Vec<(NodeId, Option<NodeId>)> =
+            lacking.map(|node| (node, operation.owner_for(node))).collect();
+
         let me = self.me;
-        let mine = to.iter().find(|(node, _)| *node == me);
-        let ours = mine.and_then(|(_, owner)| self.accept(*owner, &key, &copy, fx));
-        if ours.is_some() {
+        let own_write = match to.iter().find(|(node, _)| *node == me) {
+            Some((_, owner)) => self.accept(*owner, &key, &copy, fx),
+            None => None,
+        };
+        if own_write.is_some() {
             self.answer_self(LocalAnswer::Stored { serial }, fx);
         }
+
         for (node, owner) in to.into_iter().filter(|(node, _)| *node != me) {
             let message =
                 Message::Store { serial: Some(serial), key: key.clone(), copy: copy.clone(), owner };
-            match ours {
+            match own_write {
                 Some(ticket) if self.config.versions == Versions::Vectors => {
                     fx.hold(ticket, |fx| fx.send(node, message));
                 }
@@ -188,8 +207,10 @@ impl<K: RingKey> Quorum<K> {
         let needed = self.config.read;
         let Some(operation) = self.operations.get_mut(&serial) else { return };
         if !operation.asked().any(|node| node == from) {
-            return fx.note("quorum.answers_strange", 1);
+            fx.note("quorum.answers_strange", 1);
+            return;
         }
+
         let key = operation.key.clone();
         match &mut operation.phase {
             Phase::Fetch { copies, .. } => {
@@ -199,13 +220,13 @@ impl<K: RingKey> Quorum<K> {
                 }
             }
             Phase::Repair { copy: newest, copies } => {
-                let repair = copy.lacks(newest).then(|| newest.clone());
                 copies.insert(from);
-                let all = copies.len() >= operation.preference.len();
-                if let Some(copy) = repair {
-                    self.repair(from, &key, copy, fx);
+                let all_answered = copies.len() >= operation.preference.len();
+                if copy.lacks(newest) {
+                    let newest = newest.clone();
+                    self.repair(from, &key, newest, fx);
                 }
-                if all {
+                if all_answered {
                     self.end(serial, fx);
                 }
             }
@@ -213,7 +234,8 @@ impl<K: RingKey> Quorum<K> {
         }
     }
 
-    /// R copies have arrived.
+    /// R copies have arrived. A write goes on with a higher tag than they have. A read answers with
+    /// the newest value, after writing it back if the register needs that.
     fn collected(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(Operation { id, key, preference, stand_ins, phase }) = self.operations.remove(&serial)
         else {
@@ -222,10 +244,12 @@ impl<K: RingKey> Quorum<K> {
         let Phase::Fetch { copies, purpose } = phase else { return };
         fx.disarm(Timer::Again(serial));
         fx.disarm(Timer::GiveUp(serial));
+
         let mut newest = VersionedValue::Nothing;
-        copies.values().for_each(|copy| {
+        for copy in copies.values() {
             newest.merge(copy);
-        });
+        }
+
         let operation = |phase| Operation { id, key, preference, stand_ins, phase };
         match purpose {
             Purpose::Write(value) => {
@@ -239,8 +263,9 @@ impl<K: RingKey> Quorum<K> {
                 let reply = Reply::Values { values: newest.values(), context: newest.context() };
                 let up_to_date =
                     || copies.iter().filter(|(_, copy)| !copy.lacks(&newest)).map(|(node, _)| *node);
-                let register = self.config.versions == Versions::Tags && self.config.write_back;
-                if register && newest != VersionedValue::Nothing && up_to_date().count() < self.config.write {
+                let writes_back = self.config.versions == Versions::Tags && self.config.write_back;
+                let has_quorum = up_to_date().count() >= self.config.write;
+                if writes_back && newest != VersionedValue::Nothing && !has_quorum {
                     fx.note("quorum.written_back", 1);
                     let phase = Phase::Store { copy: newest.clone(), at: up_to_date().collect(), reply };
                     let serial = self.begin(operation(phase), fx);
@@ -272,6 +297,7 @@ impl<K: RingKey> Quorum<K> {
         for node in behind {
             self.repair(node, &operation.key, newest.clone(), fx);
         }
+
         if copies.len() < operation.preference.len() {
             self.operations.insert(serial, operation);
             fx.arm(Timer::GiveUp(serial), self.config.again_after..=self.config.again_after);
@@ -295,16 +321,18 @@ impl<K: RingKey> Quorum<K> {
         let needed = self.config.write;
         let Some(operation) = self.operations.get_mut(&serial) else { return };
         if !operation.asked().any(|node| node == from) {
-            return fx.note("quorum.answers_strange", 1);
+            fx.note("quorum.answers_strange", 1);
+            return;
         }
         let total = operation.preference.len();
         let Operation { id, phase: Phase::Store { at, reply, .. }, .. } = operation else { return };
+
         let before = at.len();
         at.insert(from);
-        let (id, count) = (*id, at.len());
-        if before < needed && count >= needed {
-            let reply = reply.clone();
-            fx.reply(id, reply);
+        let count = at.len();
+        let completes_quorum = before < needed && count >= needed;
+        if completes_quorum {
+            fx.reply(*id, reply.clone());
         }
         // The other nodes are still asked until the request times out: each further copy allows one
         // more failure.
@@ -325,6 +353,8 @@ impl<K: RingKey> Quorum<K> {
         }
     }
 
+    /// Gives each silent node that has no stand-in yet the next node on the ring that was not asked
+    /// (sloppy quorum).
     fn find_stand_ins(&mut self, serial: Serial, fx: &mut Fx<'_, K>) {
         let Some(operation) = self.operations.get(&serial) else { return };
         let silent: Vec<NodeId> = operation.silent().collect();
@@ -332,6 +362,7 @@ impl<K: RingKey> Quorum<K> {
         let all = self.ring.replicas(operation.key.position(&self.ring), self.ring.members().count());
         let asked: BTreeSet<NodeId> = operation.asked().collect();
         let mut free = all.into_iter().filter(|node| !asked.contains(node));
+
         let mut added = Vec::new();
         for owner in silent.into_iter().filter(|owner| !taken.contains(owner)) {
             if let Some(node) = free.next() {

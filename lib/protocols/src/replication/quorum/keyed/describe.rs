@@ -55,9 +55,10 @@ impl Describe for Quorum {
             "put" | "write" => Ok(Command::Write {
                 key: key()?,
                 value: Value::argument(arguments, 1)?,
-                seen: arguments
-                    .get::<String>("after")?
-                    .map_or(Ok(VersionVector::new()), |dots| context(&dots))?,
+                seen: match arguments.get::<String>("after")? {
+                    Some(dots) => context(&dots)?,
+                    None => VersionVector::new(),
+                },
             }),
             _ => Err(TextError::Unknown),
         }

@@ -1,8 +1,6 @@
 //! Hinted hand-off: copies that are kept for unreachable nodes are offered to them until they are
 //! stored there.
 
-use alloc::vec::Vec;
-
 use synod_machine::NodeId;
 
 use super::{Fx, Message, Quorum, Record, RingKey, Timer, VersionedValue};
@@ -21,11 +19,9 @@ impl<K: RingKey> Quorum<K> {
             return;
         }
         let first = fx.choose("quorum hint", count as u32) as usize;
-        let all = self.hints.iter().cycle().skip(first).take(count.min(self.config.offers_max));
-        let offers: Vec<(NodeId, K, VersionedValue)> =
-            all.map(|((owner, key), copy)| (*owner, key.clone(), copy.clone())).collect();
-        for (owner, key, copy) in offers {
-            fx.send(owner, Message::Offer { key, copy });
+        let offered = self.hints.iter().cycle().skip(first).take(count.min(self.config.offers_max));
+        for ((owner, key), copy) in offered {
+            fx.send(*owner, Message::Offer { key: key.clone(), copy: copy.clone() });
         }
     }
 

@@ -131,12 +131,14 @@ impl<K: RingKey> Quorum<K> {
             self.last = fx.write(record);
             return self.last;
         }
+
         let records = self.checkpoint();
         // Older records may outlast the cut, and single copies do not undo a hint among them.
         if !matches!(records[..], [Record::All { .. }]) {
             fx.write(record);
         }
-        (self.records, self.rewritten) = (0, records.len() - 1);
+        self.records = 0;
+        self.rewritten = records.len() - 1;
         let tickets: Vec<Ticket> = records.into_iter().map(|record| fx.write(record)).collect();
         fx.forget(tickets[0]);
         self.last = tickets[self.rewritten];
@@ -146,9 +148,11 @@ impl<K: RingKey> Quorum<K> {
     /// One record for little data, and otherwise one for each copy. Those only repeat what the log
     /// says, so a crash between them does no harm.
     fn checkpoint(&self) -> Vec<Record<K>> {
-        let (copies, hints) = (self.copies.clone().into_iter(), self.hints.clone().into_iter());
+        let copies = self.copies.clone().into_iter();
+        let hints = self.hints.clone().into_iter();
         let all = self.copies.iter().chain(self.hints.iter().map(|((_, key), copy)| (key, copy)));
-        if all.map(|(key, copy)| key.bytes().len() + weight(copy)).sum::<usize>() <= CHECKPOINT_BYTES_MAX {
+        let bytes: usize = all.map(|(key, copy)| key.bytes().len() + weight(copy)).sum();
+        if bytes <= CHECKPOINT_BYTES_MAX {
             return Vec::from([Record::All { copies: copies.collect(), hints: hints.collect() }]);
         }
         let hints = hints.map(|((owner, key), copy)| Record::Hint { owner, key, copy });
@@ -179,7 +183,13 @@ impl<K: RingKey> Quorum<K> {
 
 /// At least the encoded length of a copy.
 fn weight(copy: &VersionedValue) -> usize {
-    32 + 32 * copy.context().len() + copy.values().iter().map(|value| 32 + value.len()).sum::<usize>()
+    /// What is allowed for the copy itself, for an entry of its context, and for each value beside
+    /// its bytes.
+    const OVERHEAD_BYTES: usize = 32;
+
+    let context_bytes = OVERHEAD_BYTES * copy.context().len();
+    let value_bytes: usize = copy.values().iter().map(|value| OVERHEAD_BYTES + value.len()).sum();
+    OVERHEAD_BYTES + context_bytes + value_bytes
 }
 
 impl<K: RingKey> Machine for Quorum<K> {
@@ -244,9 +254,9 @@ impl<K: RingKey> Machine for Quorum<K> {
         );
         // Any node may stand in for a copy, so sloppy quorums need not meet even if R + W > N.
         let among = if self.config.sloppy { self.ring.members().count() } else { copies };
-        [("_N", among), ("_R", read), ("_W", write)]
-            .into_iter()
-            .for_each(|(name, size)| view.show(name, size));
+        view.show("_N", among);
+        view.show("_R", read);
+        view.show("_W", write);
         self.inspect_operations(view);
     }
 }

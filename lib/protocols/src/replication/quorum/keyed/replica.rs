@@ -69,7 +69,8 @@ impl<K: RingKey> Quorum<K> {
     /// Merges into this node's own copy, and returns the write after which the result is durable.
     pub(super) fn merge(&mut self, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
         let ours = self.copies.entry(key.clone()).or_default();
-        if !ours.merge(copy) && weight(ours) > RELOGGED_BYTES_MAX {
+        let has_changed = ours.merge(copy);
+        if !has_changed && weight(ours) > RELOGGED_BYTES_MAX {
             return self.last;
         }
         let copy = ours.clone();
@@ -79,7 +80,8 @@ impl<K: RingKey> Quorum<K> {
     /// Keeps a copy for another node.
     fn keep_hint(&mut self, owner: NodeId, key: &K, copy: &VersionedValue, fx: &mut Fx<'_, K>) -> Ticket {
         let kept = self.hints.entry((owner, key.clone())).or_default();
-        if !kept.merge(copy) && weight(kept) > RELOGGED_BYTES_MAX {
+        let has_changed = kept.merge(copy);
+        if !has_changed && weight(kept) > RELOGGED_BYTES_MAX {
             return self.last;
         }
         let copy = kept.clone();
@@ -101,7 +103,9 @@ impl<K: RingKey> Quorum<K> {
 
     pub(super) fn on_durable(&mut self, ticket: Ticket, fx: &mut Fx<'_, K>) {
         self.durable = self.durable.max(ticket);
-        while let Some(entry) = self.local_answers.first_entry().filter(|entry| *entry.key() <= ticket) {
+        while let Some(entry) = self.local_answers.first_entry()
+            && *entry.key() <= ticket
+        {
             for answer in entry.remove() {
                 self.on_own_answer(answer, fx);
             }

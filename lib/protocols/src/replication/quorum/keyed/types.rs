@@ -27,8 +27,10 @@ pub trait RingKey: Data + Ord {
 
     /// Its position on the ring.
     fn position(&self, ring: &HashRing) -> u64 {
-        self.number()
-            .map_or_else(|| ring.position(self.bytes()), |number| ring.position(&number.to_le_bytes()))
+        match self.number() {
+            Some(number) => ring.position(&number.to_le_bytes()),
+            None => ring.position(self.bytes()),
+        }
     }
 
     /// Its name in sentences.
@@ -43,7 +45,9 @@ impl RingKey for Key {
 
     /// `k1` has the same nodes as the number 1 has in the machine with numbers as keys.
     fn number(&self) -> Option<u64> {
-        str::from_utf8(self.strip_prefix(b"k")?).ok()?.parse().ok()
+        let digits = self.strip_prefix(b"k")?;
+        let digits = str::from_utf8(digits).ok()?;
+        digits.parse().ok()
     }
 
     fn bytes(&self) -> &[u8] {

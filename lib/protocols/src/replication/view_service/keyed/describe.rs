@@ -75,7 +75,9 @@ impl Describe for Node {
                 // The other times keep the proportions of their defaults.
                 config.alive_every = parse(value)?;
                 config.repeat_after = config.alive_every.saturating_mul(2);
-                config.lease = config.lease.and(Some(config.alive_every.saturating_mul(8)));
+                if config.lease.is_some() {
+                    config.lease = Some(config.alive_every.saturating_mul(8));
+                }
                 config.dead_after = config.alive_every.saturating_mul(10);
             }
             ("retained", _) => config.retained_max = parse(value)?,
@@ -128,7 +130,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     pub(crate) fn summary(&self) -> String {
         let role = <Node>::ROLES.iter().find(|(letter, _)| *letter == self.role_letter());
-        let (role, view, log) = (role.map_or("idle", |(_, name)| name), self.view().number, self.log());
+        let role = role.map_or("idle", |(_, name)| name);
+        let view = self.view().number;
+        let log = self.log();
         format!(
             "{role} in view {view}, lsn {:?}, committed {:?}: {:?}",
             log.last(),

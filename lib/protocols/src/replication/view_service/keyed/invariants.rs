@@ -28,9 +28,12 @@ impl History {
     /// # Errors
     /// `no lost write`
     pub fn committed_at(&mut self, lsn: Lsn, request: RequestId) -> Result<(), BrokenInvariant> {
-        let lost = self.committed.insert(lsn, request).filter(|before| *before != request);
-        let lost = lost.or_else(|| self.acknowledged_beside(lsn, request));
-        lost.map_or(Ok(()), |lost| Err(lost_write(lsn, lost, request)))
+        let before = self.committed.insert(lsn, request);
+        let replaced = before.filter(|before| *before != request);
+        match replaced.or_else(|| self.acknowledged_beside(lsn, request)) {
+            Some(lost) => Err(lost_write(lsn, lost, request)),
+            None => Ok(()),
+        }
     }
 
     /// An update was acknowledged to its client with this position.
@@ -59,7 +62,7 @@ impl History {
     /// `one primary`
     pub fn answered(&mut self, node: NodeId, view: u64) -> Result<(), BrokenInvariant> {
         match self.answered {
-            Some((later, other)) if later > view || later == view && other != node => {
+            Some((later, other)) if later > view || (later == view && other != node) => {
                 let sentence = format!(
                     "{node} answers a client in view {view}, after {other} has answered one in view {later}"
                 );
@@ -105,14 +108,18 @@ pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
         if upstream.place().is_none() || upstream.view().number != server.view().number {
             continue;
         }
+
         let last = server.log().last();
-        let (ours, theirs) = (server.log().get(last), upstream.log().get(last));
-        if last > upstream.log().last() || ours.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs) {
+        let ours = server.log().get(last);
+        let theirs = upstream.log().get(last);
+        let differs = ours.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs);
+        if last > upstream.log().last() || differs {
             let words = |update: Option<&Update<K, V>>| match update {
                 Some(Update { key, value, .. }) => format!("{key:?}={value:?}"),
                 None => "nothing".into(),
             };
-            let (ours, theirs) = (words(ours), words(theirs));
+            let ours = words(ours);
+            let theirs = words(theirs);
             let sentence = format!(
                 "{id} has {ours} at lsn {last:?}, and {above}, which it gets updates from, has {theirs}"
             );

@@ -125,7 +125,10 @@ impl<K: Datum, V: Datum> Log<K, V> {
     /// The updates after `lsn`, or `None` if the log no longer has them all.
     pub fn after(&self, lsn: Lsn) -> Option<Vec<Update<K, V>>> {
         let is_there = lsn == self.last() || self.updates.contains_key(&lsn.next());
-        is_there.then(|| self.updates.range(lsn.next()..).map(|(_, update)| update.clone()).collect())
+        if !is_there {
+            return None;
+        }
+        Some(self.updates.range(lsn.next()..).map(|(_, update)| update.clone()).collect())
     }
 
     /// Replaces everything after `after`, which is not committed, by these updates. Returns whether
@@ -151,6 +154,7 @@ impl<K: Datum, V: Datum> Log<K, V> {
         if lsn <= self.committed {
             return Vec::new();
         }
+
         let committed: Vec<Update<K, V>> =
             self.updates.range(self.committed.next()..=lsn).map(|(_, update)| update.clone()).collect();
         for update in &committed {
@@ -161,6 +165,7 @@ impl<K: Datum, V: Datum> Log<K, V> {
             self.retained_bytes += update.weight();
         }
         self.committed = lsn;
+
         while let Some(oldest) = self.updates.first_entry()
             && *oldest.key() <= needed.min(lsn)
             && (lsn.0 - oldest.key().0 >= retained_max || self.retained_bytes > UPDATES_BYTES_MAX)
@@ -183,8 +188,9 @@ impl<K: Datum, V: Datum> Log<K, V> {
 
     /// Whether the registers can take this value, whichever of the pending updates they take first.
     pub(super) fn has_room(&self, key: &K, value: &V) -> bool {
-        self.registers.get(key).is_some_and(|old| old.weight() >= value.weight())
-            || self.register_bytes + self.pending_bytes + key.weight() + value.weight() <= STORE_BYTES_MAX
+        let does_not_grow = self.registers.get(key).is_some_and(|old| old.weight() >= value.weight());
+        let bytes = self.register_bytes + self.pending_bytes + key.weight() + value.weight();
+        does_not_grow || bytes <= STORE_BYTES_MAX
     }
 
     /// The weight of what a server lacks that knows everything up to `lsn`.

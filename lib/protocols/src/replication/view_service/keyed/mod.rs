@@ -107,6 +107,8 @@ impl<K: Datum, V: Datum> Machine for Node<K, V> {
 
     fn inspect(&self, view: &mut Inspection) {
         view.show("view", self.view());
-        self.server().inspect(|server| server.inspect(view));
+        if let Some(server) = self.server() {
+            server.inspect(view);
+        }
     }
 }

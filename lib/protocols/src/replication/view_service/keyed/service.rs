@@ -61,7 +61,8 @@ impl Service {
                     && self.view.joining == Some(node) =>
             {
                 let mut next = self.view.clone();
-                next.servers.extend(next.joining.take());
+                next.joining = None;
+                next.servers.push(node);
                 self.begin(next, fx);
             }
             Input::Receive { .. } => fx.note("view_service.ignored", 1),
@@ -102,6 +103,8 @@ impl Service {
             self.heard.get(node).is_some_and(|word| now.since(word.at) < self.config.dead_after)
         };
         let mut next = self.view.clone();
+
+        // If all are silent they all stay, because no other server has the data.
         if next.servers.iter().any(is_alive) {
             next.servers.retain(is_alive);
         }
@@ -114,9 +117,11 @@ impl Service {
                 next.servers[..=place].rotate_right(1);
             }
         }
-        next.joining = next.joining.filter(is_alive).or_else(|| {
-            self.config.servers.iter().find(|node| !next.servers.contains(node) && is_alive(node)).copied()
-        });
+        if !next.joining.as_ref().is_some_and(is_alive) {
+            let has_come_back = |node: &NodeId| !next.servers.contains(node) && is_alive(node);
+            next.joining = self.config.servers.iter().copied().find(has_come_back);
+        }
+
         if next != self.view || cannot_go_on {
             self.begin(next, fx);
         }

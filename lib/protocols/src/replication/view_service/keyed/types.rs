@@ -17,7 +17,8 @@ pub trait Datum: Data + Ord {
 
 impl<const BYTES_MAX: usize> Datum for Bounded<BYTES_MAX> {
     fn weight(&self) -> usize {
-        self.len() + 16
+        const SURROUNDING_BYTES: usize = 16;
+        self.len() + SURROUNDING_BYTES
     }
 }
 

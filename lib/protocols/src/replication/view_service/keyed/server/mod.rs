@@ -15,6 +15,13 @@ use crate::credible::credible_max;
 use crate::data::{Key, Value};
 use neighbours::Follower;
 
+/// Tells [`Log::commit`] that no downstream server needs any update kept.
+const NONE_NEEDED: Lsn = Lsn(u64::MAX - 1);
+/// A server that is not in step ticks this many times as often, to repeat its request.
+const OUT_OF_STEP_SPEEDUP: u32 = 5;
+/// The most registers that a picture gets.
+const SHOWN_MAX: usize = 4;
+
 /// A server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Server<K = Key, V = Value> {
@@ -39,15 +46,24 @@ pub struct Server<K = Key, V = Value> {
     started: Mono,
     /// Until this time the view service considers it alive.
     lease_until: Mono,
-    /// The last update on this disk, and the records that will be there.
+    /// The last update on this disk.
     durable: Lsn,
-    writes: VecDeque<(Ticket, Lsn)>,
+    /// The records of updates that are not durable yet, oldest first.
+    writes: VecDeque<Unsynced>,
     /// The last update that is durable here and at all downstream servers.
     stable: Lsn,
     /// Updates that arrived before earlier ones.
     early: BTreeMap<Lsn, Update<K, V>>,
     followers: BTreeMap<NodeId, Follower>,
+    /// Records on disk since the last checkpoint.
     records: usize,
+}
+
+/// A record on its way to the disk, and the last update that is durable with it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Unsynced {
+    ticket: Ticket,
+    last: Lsn,
 }
 
 impl<K: Datum, V: Datum> Server<K, V> {
@@ -86,7 +102,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     /// Its place in the view, once its log continues that of the upstream neighbour.
     pub fn place(&self) -> Option<&Place> {
-        self.place.as_ref().filter(|_| self.in_step)
+        if self.in_step { self.place.as_ref() } else { None }
     }
 
     pub(crate) fn inspect(&self, view: &mut Inspection) {
@@ -100,7 +116,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
         view.show("_last", self.log.last());
         view.show("_committed", self.log.committed());
-        let copies = self.log.registers().iter().take(4);
+        let copies = self.log.registers().iter().take(SHOWN_MAX);
         view.pairs(
             "_copies",
             copies.map(|(key, value)| (alloc::format!("copies/{key:?}"), alloc::format!("{value:?}"))),
@@ -144,9 +160,12 @@ impl<K: Datum, V: Datum> Server<K, V> {
                 Record::View(view) => self.view = view,
                 Record::Updates { after, updates, committed } => {
                     self.log.replace_after(after, &updates);
-                    self.log.commit(committed, Lsn(u64::MAX - 1), self.config.retained_max);
+                    self.log.commit(committed, NONE_NEEDED, self.config.retained_max);
                 }
-                Record::Checkpoint(view, log) => (self.view, self.log) = (view, log),
+                Record::Checkpoint(view, log) => {
+                    self.view = view;
+                    self.log = log;
+                }
             }
         }
         self.durable = self.log.last();
@@ -173,21 +192,24 @@ impl<K: Datum, V: Datum> Server<K, V> {
             return false;
         }
         self.durable = self.durable.min(after);
-        self.writes.retain(|(_, lsn)| *lsn <= after);
+        self.writes.retain(|write| write.last <= after);
         let committed = self.log.committed();
         let ticket = self.record(Record::Updates { after, updates, committed }, fx);
-        self.writes.push_back((ticket, self.log.last()));
+        self.writes.push_back(Unsynced { ticket, last: self.log.last() });
         true
     }
 
     fn on_durable(&mut self, ticket: Ticket, now: Mono, fx: &mut Fx<'_, K, V>) {
         let before = self.durable;
-        while let Some((_, lsn)) = self.writes.pop_front_if(|(written, _)| *written <= ticket) {
-            self.durable = lsn;
+        while let Some(write) = self.writes.pop_front_if(|write| write.ticket <= ticket) {
+            self.durable = write.last;
         }
-        if self.adopting.take_if(|record| *record <= ticket).is_some() {
+        if self.adopting.is_some_and(|record| record <= ticket) {
+            self.adopting = None;
             self.take_place(now, fx);
         }
+
+        // An asynchronous primary answers a write as soon as its own disk has it.
         if self.config.arrangement.is_asynchronous() && self.answers(now) {
             for update in self.log.after(before).into_iter().flatten() {
                 if update.lsn <= self.durable {
@@ -204,22 +226,28 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let restarted = self.place.is_none() && self.adopting.is_none() && self.view.contains(self.me);
         let message = Message::Alive { view: self.view.number, restarted, last: self.log.last(), at: now };
         fx.send(self.config.service, message);
-        // A server that is not in step repeats its request more often.
-        let every = self.config.alive_every / if self.in_step { 1 } else { 5 };
+
+        let usual = self.config.alive_every;
+        let every = if self.in_step { usual } else { usual / OUT_OF_STEP_SPEEDUP };
         fx.arm(Tick, every..=every);
     }
 
     fn on_view(&mut self, view: View, at: Option<Mono>, now: Mono, fx: &mut Fx<'_, K, V>) {
         if view.number < self.view.number || view.number > credible_max(self.view.number) {
-            return fx.note("view_service.ignored", 1);
+            fx.note("view_service.ignored", 1);
+            return;
         }
         if view.number > self.view.number {
             // Its role in the old view ends, whether or not it has one in the new view.
-            (self.place, self.in_step) = (None, false);
+            self.place = None;
+            self.in_step = false;
             self.view = view;
             self.adopting = Some(self.record(Record::View(self.view.clone()), fx));
         }
-        if let Some(at) = at.filter(|at| *at >= self.started && *at <= now)
+
+        // The lease counts from a heartbeat, which this run must have sent.
+        if let Some(at) = at
+            && (self.started..=now).contains(&at)
             && let Some(lease) = self.config.lease
         {
             self.lease_until = self.lease_until.max(at + lease);
@@ -230,12 +258,14 @@ impl<K: Datum, V: Datum> Server<K, V> {
     /// upstream neighbours for theirs.
     fn take_place(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         self.place = self.config.arrangement.place(&self.view, self.me);
-        (self.stable, self.followers) = (Lsn::default(), BTreeMap::new());
+        self.stable = Lsn::default();
+        self.followers = BTreeMap::new();
         self.early.clear();
         if self.place.as_ref().is_none_or(|place| place.upstream.is_some()) {
             // The log of another server counts now, and may replace these writes.
             self.taken.clear();
         }
+
         let Some(Place { upstream, downstream, .. }) = &self.place else { return };
         self.followers = downstream.iter().map(|node| (*node, Follower::default())).collect();
         match *upstream {
@@ -251,9 +281,16 @@ impl<K: Datum, V: Datum> Server<K, V> {
     }
 
     fn come_into_step(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
-        (self.in_step, self.known_from) = (true, self.log.last());
-        let waiting: Vec<(NodeId, Lsn)> =
-            self.followers.iter_mut().filter_map(|(node, one)| Some((*node, one.waits.take()?))).collect();
+        self.in_step = true;
+        self.known_from = self.log.last();
+
+        // The followers that asked too early get their transfers now.
+        let mut waiting = Vec::new();
+        for (node, follower) in &mut self.followers {
+            if let Some(committed) = follower.waits.take() {
+                waiting.push((*node, committed));
+            }
+        }
         for (node, committed) in waiting {
             self.transfer(node, committed, now, fx);
         }
@@ -275,15 +312,20 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let is_first = self.has_lease(now) && self.place().is_some_and(|place| place.upstream.is_none());
         if !is_first {
             let first = self.view.servers.first().copied();
-            return fx.reply(request, Reply::NotHere(first.filter(|node| *node != self.me)));
+            fx.reply(request, Reply::NotHere(first.filter(|node| *node != self.me)));
+            return;
         }
         let last = self.log.last();
-        if last.0 - self.log.committed().0 >= self.config.pending_max || self.log.is_congested() {
-            return fx.reply(request, Reply::NotHere(None));
+        let pending = last.0 - self.log.committed().0;
+        if pending >= self.config.pending_max || self.log.is_congested() {
+            fx.reply(request, Reply::NotHere(None));
+            return;
         }
         if !self.log.has_room(&key, &value) {
-            return fx.reply(request, Reply::Full);
+            fx.reply(request, Reply::Full);
+            return;
         }
+
         if !self.replies_anywhere {
             self.taken.insert(last.next(), request);
         }
@@ -293,23 +335,24 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     /// Answers a write that is done. `answers` says whether this server answers for all.
     fn answer_write(&mut self, update: &Update<K, V>, answers: bool, fx: &mut Fx<'_, K, V>) {
-        if self.taken.remove(&update.lsn) == Some(update.request) || self.replies_anywhere && answers {
+        let took_it = self.taken.remove(&update.lsn) == Some(update.request);
+        if took_it || (self.replies_anywhere && answers) {
             fx.reply(update.request, Reply::Written(update.lsn));
         }
     }
 
     fn read(&mut self, request: RequestId, key: K, now: Mono, fx: &mut Fx<'_, K, V>) {
         if self.answers(now) {
-            return self.answer_read(request, &key, fx);
+            self.answer_read(request, &key, fx);
+            return;
         }
+
         let answering = self.config.arrangement.answering(&self.view).filter(|node| *node != self.me);
+        // A joining server lacks the updates that are committed without it.
+        let is_serving =
+            self.has_lease(now) && self.place().is_some() && self.view.servers.contains(&self.me);
         let reads = match self.config.arrangement {
-            // A joining server lacks the updates that are committed without it.
-            Arrangement::Chain { reads }
-                if self.has_lease(now) && self.place().is_some() && self.view.servers.contains(&self.me) =>
-            {
-                reads
-            }
+            Arrangement::Chain { reads } if is_serving => reads,
             _ => Reads::Tail,
         };
         match (reads, answering) {

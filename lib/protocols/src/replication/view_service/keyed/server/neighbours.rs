@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use synod_machine::{Mono, NodeId};
 
 use super::super::{Datum, Event, Fx, Log, Lsn, Message, Update};
-use super::Server;
+use super::{NONE_NEEDED, Server, Unsynced};
 use crate::credible::credible_max;
 use crate::pacer::Pacer;
 
@@ -48,10 +48,16 @@ impl<K: Datum, V: Datum> Server<K, V> {
             | Message::Query { view, .. } => *view,
             Message::Alive { .. } | Message::View { .. } | Message::Ready { .. } => 0,
         };
-        let Some(place) = self.place.as_ref().filter(|_| number == self.view.number) else {
-            return fx.note("view_service.ignored", 1);
+        let place = match &self.place {
+            Some(place) if number == self.view.number => place,
+            _ => {
+                fx.note("view_service.ignored", 1);
+                return;
+            }
         };
-        let (is_upstream, is_downstream) = (place.upstream == Some(from), place.downstream.contains(&from));
+
+        let is_upstream = place.upstream == Some(from);
+        let is_downstream = place.downstream.contains(&from);
         match message {
             Message::Follow { committed, .. } if is_downstream && committed <= self.log.last() => {
                 self.transfer(from, committed, now, fx);
@@ -88,21 +94,28 @@ impl<K: Datum, V: Datum> Server<K, V> {
         if !follower.transfers.admits(to, committed.0, self.log.bytes_after(committed), now) {
             return;
         }
+
+        // If the log no longer has all that the follower lacks, it gets the registers instead.
         let (after, registers) = match self.log.after(committed) {
             Some(_) => (committed, None),
             None => (self.log.committed(), Some(self.log.registers().clone())),
         };
         fx.note("view_service.states", u64::from(registers.is_some()));
         let updates = self.log.after(after).unwrap_or_default();
+
         if !follower.in_step {
-            (follower.in_step, follower.begins, follower.sent) = (true, after, after);
+            follower.in_step = true;
+            follower.begins = after;
+            follower.sent = after;
         }
         // A server that asks again may still take the first transfer. Then it ignores the registers
         // of this one, and needs the updates between the two.
         if after <= follower.sent {
             follower.sent = self.log.last();
         }
-        let (view, committed) = (self.view.number, self.log.committed());
+
+        let view = self.view.number;
+        let committed = self.log.committed();
         self.send_down(to, Message::Transfer { view, after, registers, updates, committed }, fx);
     }
 
@@ -117,22 +130,34 @@ impl<K: Datum, V: Datum> Server<K, V> {
     ) {
         if self.in_step {
             // The request is a duplicate.
-            return self.on_replicate(updates, committed, now, fx);
+            self.on_replicate(updates, committed, now, fx);
+            return;
         }
+
         let known = self.log.committed();
         match registers {
             Some(registers) if after >= known && after.0 <= credible_max(known.0) => {
                 let mut log = Log::starting_at(after, registers);
                 if !log.replace_after(after, &updates) {
-                    return fx.note("view_service.ignored", 1);
+                    fx.note("view_service.ignored", 1);
+                    return;
                 }
                 self.log = log;
                 self.durable = Lsn::default();
                 let ticket = self.checkpoint(fx);
-                self.writes = VecDeque::from([(ticket, self.log.last())]);
+                self.writes = VecDeque::from([Unsynced { ticket, last: self.log.last() }]);
             }
-            None if after == known && self.append(after, updates, fx) => {}
-            _ => return fx.note("view_service.ignored", 1),
+            None if after == known => {
+                let fits = self.append(after, updates, fx);
+                if !fits {
+                    fx.note("view_service.ignored", 1);
+                    return;
+                }
+            }
+            _ => {
+                fx.note("view_service.ignored", 1);
+                return;
+            }
         }
         self.come_into_step(now, fx);
         self.continue_log(committed, now, fx);
@@ -157,9 +182,12 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let last = self.log.last();
         self.early = self.early.split_off(&last.next());
         let mut added = Vec::new();
-        while let Some(update) = self.early.remove(&Lsn(last.0 + 1 + added.len() as u64)) {
+        let mut next = last.next();
+        while let Some(update) = self.early.remove(&next) {
             added.push(update);
+            next = next.next();
         }
+
         if !added.is_empty() && self.append(last, added, fx) {
             self.pass_on(now, fx);
         }
@@ -190,9 +218,12 @@ impl<K: Datum, V: Datum> Server<K, V> {
         // behind.
         let messages =
             |sent: Lsn| if takes_turns { (last.0 - sent.0).div_ceil(UPDATES_MAX as u64) } else { 1 };
-        let due: Vec<(NodeId, u64)> = behind.map(|(node, one)| (*node, messages(one.sent))).collect();
+        let due: Vec<(NodeId, u64)> =
+            behind.map(|(node, follower)| (*node, messages(follower.sent))).collect();
         for (node, messages) in due {
-            (0..messages).for_each(|_| self.replicate(node, now, fx));
+            for _ in 0..messages {
+                self.replicate(node, now, fx);
+            }
         }
     }
 
@@ -203,28 +234,38 @@ impl<K: Datum, V: Datum> Server<K, V> {
         if follower.sent <= follower.acknowledged {
             follower.heard = now;
         }
-        follower.sent = updates.last().map_or(follower.sent, |update| update.lsn);
-        let (view, committed) = (self.view.number, self.log.committed());
+        if let Some(last) = updates.last() {
+            follower.sent = last.lsn;
+        }
+        let view = self.view.number;
+        let committed = self.log.committed();
         self.send_down(to, Message::Replicate { view, updates, committed }, fx);
     }
 
     fn send_down(&mut self, to: NodeId, message: Message<K, V>, fx: &mut Fx<'_, K, V>) {
-        match self.writes.back().filter(|_| self.config.arrangement.waits_for_disk()) {
-            Some((ticket, _)) => fx.hold(*ticket, |fx| fx.send(to, message)),
-            None => fx.send(to, message),
+        if self.config.arrangement.waits_for_disk()
+            && let Some(write) = self.writes.back()
+        {
+            fx.hold(write.ticket, |fx| fx.send(to, message));
+        } else {
+            fx.send(to, message);
         }
     }
 
     /// Repeats the messages that may have been lost.
     pub(super) fn repeat(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         if self.place.is_some() && !self.in_step {
-            return self.ask_to_follow(fx);
+            self.ask_to_follow(fx);
+            return;
         }
-        let (last, patience) = (self.log.last(), self.config.repeat_after);
+        let last = self.log.last();
+        let patience = self.config.repeat_after;
         let mut silent = Vec::new();
         for (node, follower) in &mut self.followers {
-            if follower.in_step && follower.acknowledged < last && now.since(follower.heard) >= patience {
-                (follower.sent, follower.heard) = (follower.acknowledged.max(follower.begins), now);
+            let is_overdue = follower.acknowledged < last && now.since(follower.heard) >= patience;
+            if follower.in_step && is_overdue {
+                follower.sent = follower.acknowledged.max(follower.begins);
+                follower.heard = now;
                 silent.push(*node);
             }
             if follower.is_ready && self.view.joining == Some(*node) {
@@ -242,8 +283,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
         // The log keeps what a joining server lacks, which must not grow without a bound.
-        let joining = self.view.joining.filter(|_| !self.log.retains_too_much());
-        let counted = self.followers.iter().filter(|(node, one)| joining != Some(**node) || one.counts);
+        let exempt = if self.log.retains_too_much() { None } else { self.view.joining };
+        let counted =
+            self.followers.iter().filter(|(node, follower)| exempt != Some(**node) || follower.counts);
         let stable = counted.map(|(_, follower)| follower.acknowledged).fold(self.durable, Lsn::min);
         if stable > self.stable {
             self.stable = stable;
@@ -252,9 +294,14 @@ impl<K: Datum, V: Datum> Server<K, V> {
                 self.commit(stable, now, fx);
             }
         }
+        self.review_joining(fx);
+    }
+
+    /// Tells the view service when the joining server has caught up.
+    fn review_joining(&mut self, fx: &mut Fx<'_, K, V>) {
         let committed = self.log.committed();
-        let (view, joining) = (self.view.number, self.view.joining);
-        if let Some(node) = joining
+        let view = self.view.number;
+        if let Some(node) = self.view.joining
             && let Some(follower) = self.followers.get_mut(&node)
             && follower.in_step
             && !follower.is_ready
@@ -272,7 +319,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     fn commit(&mut self, lsn: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let needed = self.followers.values().map(|follower| follower.acknowledged);
-        let needed = needed.min().unwrap_or(Lsn(u64::MAX - 1));
+        let needed = needed.min().unwrap_or(NONE_NEEDED);
         let committed = self.log.commit(lsn, needed, self.config.retained_max);
         let reports = self.place.as_ref().is_some_and(|place| place.answers);
         let replies = !self.config.arrangement.is_asynchronous() && self.answers(now);
