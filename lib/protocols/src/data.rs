@@ -47,10 +47,10 @@ impl<const BYTES_MAX: usize> Bounded<BYTES_MAX> {
     /// If there are too many.
     pub fn new(bytes: impl Into<Bytes>) -> Result<Self, TooLong> {
         let bytes = bytes.into();
-        match bytes.len() {
-            found if found > BYTES_MAX => Err(TooLong { bytes_max: BYTES_MAX, found }),
-            _ => Ok(Bounded(bytes)),
+        if bytes.len() > BYTES_MAX {
+            return Err(TooLong { bytes_max: BYTES_MAX, found: bytes.len() });
         }
+        Ok(Bounded(bytes))
     }
 
     /// The argument of a typed command at this index.

@@ -71,9 +71,11 @@ impl<'de> Deserialize<'de> for Range {
             prefix: u64,
         }
         let Unchecked { level, prefix } = Unchecked::deserialize(from)?;
-        Some(Range { level, prefix })
-            .filter(|range| range.is_sound(LEVELS_MAX))
-            .ok_or_else(|| de::Error::custom("expected a range of a Merkle tree"))
+        let range = Range { level, prefix };
+        if !range.is_sound(LEVELS_MAX) {
+            return Err(de::Error::custom("expected a range of a Merkle tree"));
+        }
+        Ok(range)
     }
 }
 
@@ -141,6 +143,7 @@ impl fmt::Debug for Range {
 pub struct MerkleTree {
     levels: u8,
     entries: BTreeMap<u64, Digest>,
+    /// The digests of the ranges that are not empty.
     nodes: BTreeMap<Range, Digest>,
 }
 
@@ -221,6 +224,7 @@ impl MerkleTree {
             empty = false;
         }
         self.set(leaf, if empty { 0 } else { hasher.finish().max(1) });
+
         for level in (0..self.levels).rev() {
             let range = Range::around(position, level);
             let children = self.children(range);

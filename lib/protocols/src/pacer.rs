@@ -32,7 +32,8 @@ impl Pacer {
             return true;
         }
         self.0.retain(|_, sent| now.since(sent.at) < 2 * PAUSE_MAX);
-        let pause = match self.0.get(&to).filter(|sent| sent.position == position) {
+        let repeated = self.0.get(&to).filter(|sent| sent.position == position);
+        let pause = match repeated {
             Some(sent) if now.since(sent.at) < sent.pause => return false,
             Some(sent) => PAUSE_MAX.min(2 * sent.pause),
             None => PAUSE_MIN,

@@ -67,14 +67,17 @@ pub const SOURCE: &str = include_str!("differential.rs");
 pub struct DifferentialClock {
     me: NodeId,
     vector: VersionVector,
+    /// `LS`: its own clock when it last sent to each process.
     last_sent: BTreeMap<NodeId, u64>,
+    /// `LU`: its own clock when each component last changed.
     last_update: BTreeMap<NodeId, u64>,
 }
 
 impl DifferentialClock {
     /// The clock of the process `me` before its first event.
     pub fn new(me: NodeId) -> Self {
-        let (last_sent, last_update) = (BTreeMap::new(), BTreeMap::new());
+        let last_sent = BTreeMap::new();
+        let last_update = BTreeMap::new();
         DifferentialClock { me, vector: VersionVector::new(), last_sent, last_update }
     }
 

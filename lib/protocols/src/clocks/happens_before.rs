@@ -62,6 +62,21 @@ pub const SOURCE: &str = include_str!("happens_before.rs");
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EventId(pub usize);
 
+/// A set of events has one bit for each, in words of this many bits.
+const WORD_BITS: usize = 64;
+
+impl EventId {
+    /// The index of its word in a set of events.
+    fn word(self) -> usize {
+        self.0 / WORD_BITS
+    }
+
+    /// Its bit in that word.
+    fn bit(self) -> u64 {
+        1 << (self.0 % WORD_BITS)
+    }
+}
+
 impl fmt::Display for EventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "e{}", self.0)
@@ -143,6 +158,8 @@ impl Execution {
         if e >= f {
             return None;
         }
+
+        // Searches back from `f`, and notes for each event the effect by which it was reached.
         // Causes have lower numbers, so events before `e` are irrelevant.
         let mut effect: Vec<Option<EventId>> = vec![None; f.0 - e.0];
         let mut open = vec![f];
@@ -155,16 +172,19 @@ impl Execution {
                 }
             }
         }
+
         let mut path = vec![e];
-        while *path.last()? != f {
-            path.push(effect[path.last()?.0 - e.0]?);
+        let mut event = e;
+        while event != f {
+            event = effect[event.0 - e.0]?;
+            path.push(event);
         }
         Some(path)
     }
 
     /// The relation between all events.
     pub fn pasts(&self) -> Pasts {
-        let words = self.len().div_ceil(64);
+        let words = self.len().div_ceil(WORD_BITS);
         let mut bits = vec![0_u64; words * self.len()];
         for id in (0..self.len()).map(EventId) {
             let (earlier, own) = bits.split_at_mut(id.0 * words);
@@ -172,7 +192,7 @@ impl Execution {
                 for (word, past) in own[..words].iter_mut().zip(&earlier[cause.0 * words..]) {
                     *word |= past;
                 }
-                own[cause.0 / 64] |= 1 << (cause.0 % 64);
+                own[cause.word()] |= cause.bit();
             }
         }
         Pasts { words, bits }
@@ -180,13 +200,12 @@ impl Execution {
 
     /// The set of events that happened before an event.
     pub fn past(&self, event: EventId) -> Past {
-        let mut bits = vec![0_u64; event.0.div_ceil(64)];
+        let mut bits = vec![0_u64; event.0.div_ceil(WORD_BITS)];
         let mut open = vec![event];
         while let Some(event) = open.pop() {
             for cause in self.causes(event) {
-                let (word, bit) = (&mut bits[cause.0 / 64], 1 << (cause.0 % 64));
-                if *word & bit == 0 {
-                    *word |= bit;
+                if bits[cause.word()] & cause.bit() == 0 {
+                    bits[cause.word()] |= cause.bit();
                     open.push(cause);
                 }
             }
@@ -222,7 +241,7 @@ pub struct Past(Vec<u64>);
 impl Past {
     /// Whether `e` is in it.
     pub fn contains(&self, e: EventId) -> bool {
-        self.0.get(e.0 / 64).is_some_and(|word| word & (1 << (e.0 % 64)) != 0)
+        self.0.get(e.word()).is_some_and(|word| word & e.bit() != 0)
     }
 }
 
@@ -236,6 +255,6 @@ pub struct Pasts {
 impl Pasts {
     /// Whether `e` happened before `f`.
     pub fn happened_before(&self, e: EventId, f: EventId) -> bool {
-        self.bits[f.0 * self.words + e.0 / 64] & (1 << (e.0 % 64)) != 0
+        self.bits[f.0 * self.words + e.word()] & e.bit() != 0
     }
 }

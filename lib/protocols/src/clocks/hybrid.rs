@@ -71,6 +71,8 @@ pub const SOURCE: &str = include_str!("hybrid.rs");
 
 /// Bits of the counter.
 const COUNTER_BITS: u32 = 16;
+/// `l` counts units of 2^-16 s.
+const UNITS_PER_SECOND: u64 = 1 << 16;
 /// The highest `l` that fits into 48 bits, in units.
 const LOGICAL_UNITS_MAX: u64 = u64::MAX >> COUNTER_BITS;
 
@@ -102,9 +104,9 @@ impl HybridTimestamp {
 
     /// `l` as time since 1970, rounded down to a unit.
     pub fn logical(self) -> Duration {
-        let (units, per_second) = (self.logical_units(), 1 << COUNTER_BITS);
-        Duration::from_secs(units / per_second)
-            + Duration::from_nanos((units % per_second) * 1_000_000_000 / per_second)
+        let units = self.logical_units();
+        let nanos = (units % UNITS_PER_SECOND) * 1_000_000_000 / UNITS_PER_SECOND;
+        Duration::from_secs(units / UNITS_PER_SECOND) + Duration::from_nanos(nanos)
     }
 
     /// `c`.
@@ -126,8 +128,8 @@ impl fmt::Debug for HybridTimestamp {
 
 /// A wall-clock time since 1970 in units of 2^-16 s, rounded down.
 pub fn units(wall: Duration) -> u64 {
-    let fraction = (u64::from(wall.subsec_nanos()) << COUNTER_BITS) / 1_000_000_000;
-    wall.as_secs().saturating_mul(1 << COUNTER_BITS).saturating_add(fraction)
+    let fraction = u64::from(wall.subsec_nanos()) * UNITS_PER_SECOND / 1_000_000_000;
+    wall.as_secs().saturating_mul(UNITS_PER_SECOND).saturating_add(fraction)
 }
 
 /// A timestamp that is too far ahead of the wall clock: the sender's clock is wrong.

@@ -87,7 +87,7 @@ macro_rules! numbers {
         $(impl Fields for $type {
             fn visit(&mut self, to: &mut dyn Visitor) {
                 // A negative number is passed as its bits.
-                let most = u64::from_le_bytes((-1_i64).to_le_bytes()) >> (64 - <$type>::BITS);
+                let most = u64::MAX >> (u64::BITS - <$type>::BITS);
                 *self = to.number(*self as u64 & most, most) as $type;
             }
         })*

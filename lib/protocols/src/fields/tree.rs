@@ -67,7 +67,9 @@ impl Tree {
 
 fn visit_list(items: &mut Vec<Tree>, to: &mut dyn Visitor, guessed: &mut bool) {
     let length = to.length(items.len());
-    *guessed |= items.is_empty() && length > 0;
+    if items.is_empty() && length > 0 {
+        *guessed = true;
+    }
     *items = match items.first() {
         // A set would drop repeated names.
         Some(Tree::Name(_)) | None => {
@@ -91,10 +93,19 @@ fn fixed(value: impl Serialize) -> Result<Tree> {
 struct Builder;
 
 /// The parts of a value so far, and what makes a tree of them.
-struct Parts(Vec<Tree>, fn(Vec<Tree>) -> Tree);
+struct Parts {
+    trees: Vec<Tree>,
+    join: fn(Vec<Tree>) -> Tree,
+}
+
+impl Parts {
+    fn new(join: fn(Vec<Tree>) -> Tree) -> Self {
+        Parts { trees: Vec::new(), join }
+    }
+}
 
 fn variant(index: u32) -> Result<Parts> {
-    Ok(Parts([fixed(index)?].into(), Tree::Group))
+    Ok(Parts { trees: [fixed(index)?].into(), join: Tree::Group })
 }
 
 fn map(parts: Vec<Tree>) -> Tree {
@@ -149,12 +160,12 @@ impl Serializer for Builder {
     }
 
     methods! { Parts:
-        serialize_seq(_: Option<usize>) => Ok(Parts(Vec::new(), Tree::List));
-        serialize_map(_: Option<usize>) => Ok(Parts(Vec::new(), map));
-        serialize_tuple(_: usize) => Ok(Parts(Vec::new(), Tree::Group));
-        serialize_tuple_struct(_: &str, _: usize) => Ok(Parts(Vec::new(), Tree::Group));
+        serialize_seq(_: Option<usize>) => Ok(Parts::new(Tree::List));
+        serialize_map(_: Option<usize>) => Ok(Parts::new(map));
+        serialize_tuple(_: usize) => Ok(Parts::new(Tree::Group));
+        serialize_tuple_struct(_: &str, _: usize) => Ok(Parts::new(Tree::Group));
         serialize_struct(name: &str, _: usize) =>
-            Ok(Parts(Vec::new(), if name == "Duration" { duration } else { Tree::Group }));
+            Ok(Parts::new(if name == "Duration" { duration } else { Tree::Group }));
         serialize_tuple_variant(_: &str, index: u32, _: &str, _: usize) => variant(index);
         serialize_struct_variant(_: &str, index: u32, _: &str, _: usize) => variant(index);
     }
@@ -192,11 +203,12 @@ macro_rules! parts {
             type Error = Error;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? value: &T) -> Result<()> {
-                Tree::of(value).map(|part| self.0.push(part))
+                self.trees.push(Tree::of(value)?);
+                Ok(())
             })+
 
             fn end(self) -> Result<Tree> {
-                Ok(self.1(self.0))
+                Ok((self.join)(self.trees))
             }
         }
     )*};

@@ -70,7 +70,7 @@ pub(super) fn each<A, B: From<A>>(items: Vec<A>) -> Vec<B> {
 #[serde(from = "KeyedLog", into = "KeyedLog")]
 pub struct Log {
     keyed: KeyedLog,
-    /// The same updates in the released type, because callers borrow them.
+    /// The updates again, in the released type, because callers borrow them.
     updates: BTreeMap<Lsn, Update>,
 }
 

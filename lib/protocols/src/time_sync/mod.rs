@@ -4,8 +4,31 @@ pub mod berkeley;
 pub mod cristian;
 pub mod ntp;
 
+use core::time::Duration;
+
+use synod_machine::{Context, Mono, View};
+
+/// The clocks of a node at its last step. Readings between steps are those of that moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct LastStep {
+    now: Mono,
+    wall: ntp::Timestamp,
+    wall_error: Duration,
+}
+
+impl LastStep {
+    fn before_start() -> Self {
+        LastStep { now: Mono::ZERO, wall: ntp::Timestamp::default(), wall_error: Duration::ZERO }
+    }
+
+    fn of(cx: &Context<'_>) -> Self {
+        let wall = ntp::Timestamp::since_epoch(cx.wall.since_epoch);
+        LastStep { now: cx.now, wall, wall_error: cx.wall.error }
+    }
+}
+
 /// Shows a clock's reading and the bound on its error, if it has one.
-fn inspect_clock(view: &mut synod_machine::View, time: ntp::Timestamp, error: Option<core::time::Duration>) {
+fn inspect_clock(view: &mut View, time: ntp::Timestamp, error: Option<Duration>) {
     const NANOS_PER_DAY: i64 = 86_400_000_000_000;
     view.text("clock", ntp::time_of_day(time));
     match error {

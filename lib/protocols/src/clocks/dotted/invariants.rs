@@ -73,12 +73,12 @@ impl<R: Ord + Clone> Histories<R> {
         Ok(())
     }
 
+    /// Drops the versions that are in the history of another.
     fn keep_maximal(&mut self) {
-        let replaced: BTreeSet<Dot<R>> = self
-            .versions
-            .iter()
-            .flat_map(|(dot, history)| history.iter().filter(move |seen| *seen != dot).cloned())
-            .collect();
+        let mut replaced = BTreeSet::new();
+        for (dot, history) in &self.versions {
+            replaced.extend(history.iter().filter(|seen| *seen != dot).cloned());
+        }
         self.versions.retain(|dot, _| !replaced.contains(dot));
     }
 }

@@ -209,7 +209,7 @@ impl<V: Clone, R: Ord + Clone> Siblings<V, R> {
                 changed = true;
             }
         }
-        if !matches!(self.context.partial_cmp(&other.context), Some(Ordering::Equal | Ordering::Greater)) {
+        if self.lacks(other) {
             self.context.merge(&other.context);
             changed = true;
         }

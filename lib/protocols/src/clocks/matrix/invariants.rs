@@ -17,13 +17,13 @@ pub fn claims_are_true<T: Clone>(logs: &BTreeMap<NodeId, &ReplicatedLog<T>>) -> 
     for (me, log) in logs {
         for (process, row) in log.clock().rows() {
             let Some(other) = logs.get(process) else { continue };
-            if let Some((author, count)) =
-                row.iter().find(|(author, count)| *count > other.clock().now().get(author))
-            {
+            for (author, count) in row.iter() {
                 let found = other.clock().now().get(author);
-                return Err(format!(
-                    "the matrix of {me} shows that {process} has the records of {author} up to {count}, but it has them only up to {found}"
-                ));
+                if count > found {
+                    return Err(format!(
+                        "the matrix of {me} shows that {process} has the records of {author} up to {count}, but it has them only up to {found}"
+                    ));
+                }
             }
         }
     }

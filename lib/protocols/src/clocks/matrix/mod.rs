@@ -111,22 +111,27 @@ impl MatrixClock {
 
     /// Records the receive of a message with the matrix `sent` (rule 3).
     pub fn receive(&mut self, from: NodeId, sent: &Matrix) -> Dot {
-        let theirs: VersionVector = sent
-            .get(&from)
-            .into_iter()
-            .flat_map(|row| row.credible_to(self.now()))
-            // No other process can know more events of this one than it does itself.
-            .filter(|(node, count)| **node != self.me || *count <= self.now().get(node))
-            .map(|(node, count)| (*node, count))
-            .collect();
+        let theirs = sent.get(&from).map(|row| self.credible_part(row)).unwrap_or_default();
         for (process, row) in &mut self.rows {
-            let counts = sent.get(process).into_iter().flat_map(VersionVector::iter);
-            // No row of the sender can be ahead of the sender's own row.
-            let counts = counts.filter(|(node, count)| *count <= theirs.get(node));
-            row.merge(&counts.map(|(node, count)| (*node, count)).collect());
+            let Some(sent_row) = sent.get(process) else { continue };
+            for (node, count) in sent_row.iter() {
+                // No row of the sender can be ahead of the sender's own row.
+                if count <= theirs.get(node) {
+                    row.raise(*node, count);
+                }
+            }
         }
         self.rows.entry(self.me).or_default().merge(&theirs);
         self.tick()
+    }
+
+    /// The counters of a sender's own row that can be true.
+    fn credible_part(&self, row: &VersionVector) -> VersionVector {
+        let own = self.now();
+        // No other process can know more events of this one than it does itself.
+        let possible =
+            row.credible_to(own).filter(|(node, count)| **node != self.me || *count <= own.get(node));
+        possible.map(|(node, count)| (*node, count)).collect()
     }
 
     /// Whether a process is known to have the record of an event.

@@ -27,7 +27,7 @@ pub struct Corrected {
 /// A sentence with the difference and the bound.
 pub fn agree(one: &Corrected, other: &Corrected, drift: Duration) -> Result<(), String> {
     let is_same_round =
-        (one.agreement.master, one.agreement.round) == (other.agreement.master, other.agreement.round);
+        one.agreement.master == other.agreement.master && one.agreement.round == other.agreement.round;
     let bound = one.agreement.error.saturating_add(other.agreement.error).saturating_add(drift);
     let apart = (one.ahead - other.ahead).magnitude();
     if !is_same_round || apart <= bound {

@@ -196,6 +196,13 @@ struct Measured {
     version: u64,
 }
 
+/// The candidate that a member has accepted, and when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Accepted {
+    candidate: NodeId,
+    at: Mono,
+}
+
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Berkeley {
@@ -205,8 +212,7 @@ pub struct Berkeley {
     initial: Offset,
     clock: AdjustableClock,
     role: Role,
-    /// The candidate that it has accepted, and when.
-    accepted: Option<(NodeId, Mono)>,
+    accepted: Option<Accepted>,
     /// The master's round under way.
     round: Option<Round>,
     /// Changes with every correction: one that was computed for an earlier version, or for an
@@ -225,7 +231,9 @@ impl Berkeley {
     /// # Panics
     /// If the configuration is not valid.
     pub fn new(me: NodeId, mut config: Config) -> Self {
-        config.validate().unwrap_or_else(|error| panic!("{error}"));
+        if let Err(error) = config.validate() {
+            panic!("{error}");
+        }
         config.members.retain(|member| *member != me);
         Berkeley {
             me,
@@ -269,7 +277,9 @@ impl Berkeley {
     }
 
     fn broadcast(&self, message: Message, fx: &mut Fx) {
-        self.config.members.iter().for_each(|member| fx.send(*member, message));
+        for member in &self.config.members {
+            fx.send(*member, message);
+        }
     }
 
     /// Waits for a master, as a member.
@@ -282,13 +292,15 @@ impl Berkeley {
                 fx.disarm(timer);
             }
         }
-        (self.role, self.round) = (Role::Member, None);
+        self.role = Role::Member;
+        self.round = None;
         let timeout = self.config.election_timeout;
         fx.arm(Timer::Election, timeout..=timeout * 2);
     }
 
     fn stand_for_election(&mut self, fx: &mut Fx) {
-        (self.role, self.accepted) = (Role::Candidate, None);
+        self.role = Role::Candidate;
+        self.accepted = None;
         fx.note("berkeley.elections", 1);
         self.broadcast(Message::Candidate, fx);
         // Every answer of a network that is not overloaded has arrived by then.
@@ -307,9 +319,14 @@ impl Berkeley {
 
     fn on_clock(&mut self, from: NodeId, message: Message, cx: &Context<'_>, fx: &mut Fx) {
         let Message::Clock { round: number, time, version } = message else { return };
-        let Some(round) = self.round.as_mut().filter(|round| round.number == number) else {
-            return fx.note("berkeley.late answers", 1);
+        let round = match &mut self.round {
+            Some(round) if round.number == number => round,
+            _ => {
+                fx.note("berkeley.late answers", 1);
+                return;
+            }
         };
+
         let Config { delay_min, drift_ppb, .. } = self.config;
         let read = estimate(time, cx.now.since(round.began), delay_min, drift_ppb);
         let difference = read.time - self.clock.settled(cx.now);
@@ -321,8 +338,10 @@ impl Berkeley {
     fn average(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let Some(Round { number, measured, .. }) = self.round.take() else { return };
         if measured.is_empty() {
-            return fx.note("berkeley.lonely rounds", 1);
+            fx.note("berkeley.lonely rounds", 1);
+            return;
         }
+
         let differences = measured.values().map(|clock| clock.difference).chain([Offset::ZERO]);
         let average = fault_tolerant_average(&differences.collect::<Vec<_>>(), self.config.gamma);
         for (member, Measured { difference, error, version }) in measured {
@@ -331,6 +350,7 @@ impl Berkeley {
         self.correct(Agreement { master: self.me, round: number, error: Duration::ZERO }, average, cx, fx);
     }
 
+    /// Corrects the clock gradually, or at once if it never was corrected or is far off (rule 4).
     fn correct(&mut self, agreement: Agreement, by: Offset, cx: &Context<'_>, fx: &mut Fx) {
         let time = self.clock.settled(cx.now) + by;
         if self.agreement.is_some() && by.magnitude() <= GRADUAL_MAX {
@@ -341,17 +361,19 @@ impl Berkeley {
             fx.emit(Event::Set(by));
         }
         fx.note("berkeley.corrections", 1);
-        (self.agreement, self.version) = (Some(agreement), self.version.wrapping_add(1));
+        self.agreement = Some(agreement);
+        self.version = self.version.wrapping_add(1);
     }
 
+    /// Returns the answer to a candidate (rule 5).
     fn on_candidate(&mut self, from: NodeId, cx: &Context<'_>, fx: &mut Fx) -> Message {
         // A candidate that was accepted is the master soon, or never.
         let soon = self.config.round_trip_max * 2;
-        let is_promised = |(other, at): (NodeId, Mono)| other != from && cx.now.since(at) <= soon;
+        let is_promised = |Accepted { candidate, at }| candidate != from && cx.now.since(at) <= soon;
         match self.role {
             Role::Master => Message::Quit,
             Role::Member if !self.accepted.is_some_and(is_promised) => {
-                self.accepted = Some((from, cx.now));
+                self.accepted = Some(Accepted { candidate: from, at: cx.now });
                 self.wait(fx);
                 Message::Accept
             }
@@ -368,7 +390,8 @@ impl Berkeley {
             Message::Ask { round } => {
                 self.accepted = None;
                 self.wait(fx);
-                let (time, version) = (self.clock.settled(cx.now), self.version);
+                let time = self.clock.settled(cx.now);
+                let version = self.version;
                 fx.send(from, Message::Clock { round, time, version });
             }
             Message::Clock { .. } => self.on_clock(from, message, cx, fx),

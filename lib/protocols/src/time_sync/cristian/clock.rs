@@ -57,12 +57,14 @@ impl AdjustableClock {
     /// Sets the clock to `time` at once.
     pub fn set(&mut self, now: Mono, time: Timestamp) {
         self.correction = time - self.hardware(now);
-        (self.rest, self.since) = (Offset::ZERO, now);
+        self.rest = Offset::ZERO;
+        self.since = now;
     }
 
     /// Begins to correct the clock, so that it gets to where one that shows `time` now will be.
     pub fn adjust(&mut self, now: Mono, time: Timestamp) {
-        (self.rest, self.since) = (time - self.read(now), now);
+        self.rest = time - self.read(now);
+        self.since = now;
         self.correction = time - self.hardware(now);
     }
 }

@@ -75,6 +75,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
 
+use super::LastStep;
 use super::ntp::{Offset, Reading, STRATUM_MAX, Timestamp};
 use crate::pictures;
 pub(super) use clock::offset;
@@ -134,6 +135,13 @@ struct Success {
     before: Duration,
 }
 
+/// The attempt under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Asked {
+    attempt: u64,
+    began: Mono,
+}
+
 /// A server, or a client of one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cristian {
@@ -143,14 +151,12 @@ pub struct Cristian {
     /// The offset that is added to the wall clock at the start.
     initial: Offset,
     clock: AdjustableClock,
-    /// The attempt under way, and when it began.
-    asked: Option<(u64, Mono)>,
+    asked: Option<Asked>,
     /// Attempts since the last success.
     attempts: u32,
     success: Option<Success>,
     is_in_rapport: bool,
-    /// The time of the last step, with the wall clock's reading and error.
-    seen: (Mono, Timestamp, Duration),
+    seen: LastStep,
 }
 
 type Fx<'a> = Effects<'a, Cristian>;
@@ -166,7 +172,9 @@ impl Cristian {
     /// # Panics
     /// If the configuration is not valid.
     pub fn client(server: NodeId, config: Config) -> Self {
-        config.validate().unwrap_or_else(|error| panic!("{error}"));
+        if let Err(error) = config.validate() {
+            panic!("{error}");
+        }
         Cristian::new(Some(server), config)
     }
 
@@ -180,7 +188,7 @@ impl Cristian {
             attempts: 0,
             success: None,
             is_in_rapport: false,
-            seen: (Mono::ZERO, Timestamp::default(), Duration::ZERO),
+            seen: LastStep::before_start(),
         }
     }
 
@@ -199,9 +207,9 @@ impl Cristian {
     /// The time and its error at the last step. The stratum is 1 at the server, and 2 at its
     /// clients.
     pub fn reading(&self) -> Reading {
-        let (now, wall, error) = self.seen;
+        let LastStep { now, wall, wall_error } = self.seen;
         if self.server.is_none() {
-            return Reading { time: wall, error: Some(error), stratum: 1 };
+            return Reading { time: wall, error: Some(wall_error), stratum: 1 };
         }
         let error = self.success.map(|success| self.error(&success, now));
         let stratum = if error.is_some() { 2 } else { STRATUM_MAX };
@@ -225,11 +233,12 @@ impl Cristian {
         }
         // The number is random, so that an answer from before a restart cannot match it.
         let attempt = fx.entropy();
-        self.asked = Some((attempt, cx.now));
+        self.asked = Some(Asked { attempt, began: cx.now });
         fx.send(server, Message::Ask { attempt });
         fx.arm(Timer::Attempt, self.config.attempt_interval..=self.config.attempt_interval);
     }
 
+    /// Corrects the clock by an answer, unless its error is too large (rules 2, 3 and 5).
     fn on_time(
         &mut self,
         attempt: u64,
@@ -238,14 +247,17 @@ impl Cristian {
         cx: &Context<'_>,
         fx: &mut Fx,
     ) {
-        let Some((_, began)) = self.asked.take_if(|(asked, _)| *asked == attempt) else {
-            return fx.note("cristian.strange answer", 1);
+        let Some(Asked { began, .. }) = self.asked.take_if(|asked| asked.attempt == attempt) else {
+            fx.note("cristian.strange answer", 1);
+            return;
         };
         let Config { delay_min, drift_ppb, error_max, .. } = self.config;
         let read = estimate(time, cx.now.since(began), delay_min, drift_ppb);
         if read.error > error_max {
-            return fx.note("cristian.discarded", 1);
+            fx.note("cristian.discarded", 1);
+            return;
         }
+
         fx.note("cristian.readings", 1);
         let error = read.error.saturating_add(server_error);
         let before = self.success.map(|success| self.error(&success, cx.now));
@@ -257,6 +269,7 @@ impl Cristian {
             self.clock.set(cx.now, read.time);
             fx.emit(Event::Set(off));
         }
+
         self.success = Some(Success { at: cx.now, error, before: before.unwrap_or_default() });
         self.attempts = 0;
         if !self.is_in_rapport {
@@ -283,7 +296,7 @@ impl Machine for Cristian {
     const SENTENCES: &'static [Sentence] = pictures::clocks::CRISTIAN_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
-        self.seen = (cx.now, Timestamp::since_epoch(cx.wall.since_epoch), cx.wall.error);
+        self.seen = LastStep::of(cx);
         match input {
             Input::Start { .. } => {
                 self.clock = AdjustableClock::start(cx, self.initial);
@@ -293,8 +306,7 @@ impl Machine for Cristian {
             }
             Input::Fire(Timer::Attempt) => self.attempt(cx, fx),
             Input::Receive { from, message: Message::Ask { attempt } } if self.server.is_none() => {
-                let (_, time, error) = self.seen;
-                fx.send(from, Message::Time { attempt, time, error });
+                fx.send(from, Message::Time { attempt, time: self.seen.wall, error: self.seen.wall_error });
             }
             Input::Receive { from, message: Message::Time { attempt, time, error } }
                 if Some(from) == self.server =>
@@ -314,6 +326,6 @@ impl Machine for Cristian {
         view.list("server", self.server);
         view.flag("rapport", self.is_in_rapport);
         view.show("attempts", self.attempts);
-        view.text("correction", self.clock.pending(self.seen.0));
+        view.text("correction", self.clock.pending(self.seen.now));
     }
 }

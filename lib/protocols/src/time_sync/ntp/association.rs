@@ -15,14 +15,22 @@ pub struct Association {
     /// Shifted left with each request, and set to 1 in the lowest bit by each answer. 0 means
     /// unreachable.
     reach: u8,
-    /// The unanswered request: its `transmit` time, and when it was sent by hardware time.
-    asked: Option<(Timestamp, Timestamp)>,
+    asked: Option<Asked>,
     filter: ClockFilter,
     filtered: Option<Filtered>,
     stratum: u8,
     reference: Option<NodeId>,
     /// Remaining requests of the initial burst.
     burst: u32,
+}
+
+/// The unanswered request.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Asked {
+    /// Its `transmit` time, which the answer must repeat.
+    carried: Timestamp,
+    /// When it was sent, by hardware time.
+    left: Timestamp,
 }
 
 impl Association {
@@ -55,7 +63,7 @@ impl Association {
     pub(super) fn on_request(&mut self, carries: Timestamp, hardware: Timestamp) -> bool {
         let was_reachable = self.is_reachable();
         self.reach <<= 1;
-        self.asked = Some((carries, hardware));
+        self.asked = Some(Asked { carried: carries, left: hardware });
         self.burst = self.burst.saturating_sub(1);
         let is_lost = was_reachable && !self.is_reachable();
         if is_lost {
@@ -79,10 +87,11 @@ impl Association {
         config: &Config,
         poll: i8,
     ) -> Result<bool, Refused> {
-        let (carried, left) = self.asked.ok_or(Refused::Duplicate)?;
+        let Asked { carried, left } = self.asked.ok_or(Refused::Duplicate)?;
         if packet.origin != carried {
             return Err(Refused::Bogus);
         }
+
         self.asked = None;
         self.reach |= 1;
         self.stratum = packet.stratum;
@@ -93,6 +102,7 @@ impl Association {
         if packet.transmit < packet.receive {
             return Err(Refused::Nonsense);
         }
+
         let exchange = Exchange {
             origin: left,
             receive: packet.receive,
@@ -149,7 +159,10 @@ impl Association {
         config: &Config,
         poll: i8,
     ) -> Option<Candidate> {
-        let filtered = self.filtered.as_ref().filter(|_| self.is_reachable())?;
+        if !self.is_reachable() {
+            return None;
+        }
+        let filtered = self.filtered.as_ref()?;
         let is_synchronized = self.stratum > 0 && self.stratum < STRATUM_MAX;
         let is_loop = self.reference.is_some() && (self.reference == Some(me) || self.reference == follows);
         let distance = Self::root_distance(filtered, now, oscillator);

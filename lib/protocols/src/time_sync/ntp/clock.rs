@@ -74,8 +74,12 @@ impl SoftwareClock {
     }
 
     fn apply_elapsed(&mut self, hardware: Timestamp) {
-        let (correction, pending) = (self.correction(hardware), self.pending(hardware));
-        (self.since, self.correction, self.pending) = (hardware, correction, pending);
+        // Both are computed from the old fields, before any of them changes.
+        let correction = self.correction(hardware);
+        let pending = self.pending(hardware);
+        self.since = hardware;
+        self.correction = correction;
+        self.pending = pending;
     }
 
     fn elapsed(&self, hardware: Timestamp) -> f64 {

@@ -83,15 +83,18 @@ impl Describe for Ntp {
 
 /// The time of day in UTC: `3:25:00.012`.
 pub(crate) fn time_of_day(time: Timestamp) -> String {
-    let millis = time.nanoseconds().div_euclid(1_000_000).rem_euclid(86_400_000);
-    let (seconds, millis) = (millis / 1_000, millis % 1_000);
+    const MILLIS_PER_DAY: i64 = 86_400_000;
+    let of_day = time.nanoseconds().div_euclid(1_000_000).rem_euclid(MILLIS_PER_DAY);
+    let seconds = of_day / 1_000;
+    let millis = of_day % 1_000;
     format!("{}:{:02}:{:02}.{millis:03}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
 /// An offset, in minutes if they are whole.
 pub(crate) fn correction(offset: Offset) -> String {
     const MINUTE: i64 = 60_000_000_000;
-    let (minutes, rest) = (offset.nanoseconds() / MINUTE, offset.nanoseconds() % MINUTE);
+    let minutes = offset.nanoseconds() / MINUTE;
+    let rest = offset.nanoseconds() % MINUTE;
     if minutes != 0 && rest == 0 { format!("{minutes:+} min") } else { offset.to_string() }
 }
 

@@ -53,14 +53,22 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Discipline {
     mode: Mode,
-    /// The offset of the hardware time at the last update, in seconds, and the time of the update.
-    last: (f64, Timestamp),
-    /// The same at the beginning of the frequency measurement.
-    base: (f64, Timestamp),
+    /// At the last update that was not ignored.
+    last: Measurement,
+    /// At the beginning of the frequency measurement.
+    base: Measurement,
     jitter: f64,
     wander: f64,
     poll: i8,
+    /// Rises while offsets are only noise, and falls otherwise. It stays within ±[`POLL_LIMIT`].
     count: i32,
+}
+
+/// The offset of the hardware time in seconds, and the hardware time at which it was found.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Measurement {
+    offset: f64,
+    at: Timestamp,
 }
 
 impl Discipline {
@@ -68,8 +76,8 @@ impl Discipline {
     pub fn new(is_frequency_known: bool, now: Timestamp, config: &Config) -> Self {
         Discipline {
             mode: if is_frequency_known { Mode::FrequencySet } else { Mode::NeverSet },
-            last: (0.0, now),
-            base: (0.0, now),
+            last: Measurement { offset: 0.0, at: now },
+            base: Measurement { offset: 0.0, at: now },
             jitter: config.resolution(),
             wander: 0.0,
             poll: config.min_poll,
@@ -110,7 +118,7 @@ impl Discipline {
             return Outcome::Panic;
         }
         let hardware_offset = offset + clock.correction(now);
-        let since = (now - self.last.1).seconds().max(0.0);
+        let since = (now - self.last.at).seconds().max(0.0);
         let outcome = if offset.abs() > config.step_threshold.as_secs_f64() {
             self.on_large_offset(offset, hardware_offset, now, since, clock, config)
         } else {
@@ -118,7 +126,7 @@ impl Discipline {
             Outcome::Slewed
         };
         if outcome != Outcome::Ignored {
-            self.last = (hardware_offset, now);
+            self.last = Measurement { offset: hardware_offset, at: now };
             self.adjust_poll(offset, config);
         }
         outcome
@@ -142,12 +150,13 @@ impl Discipline {
             Mode::Measuring => self.learn_frequency(hardware_offset, now, clock, config),
             Mode::NeverSet | Mode::FrequencySet | Mode::Spike => {}
         }
+
         clock.step(now, offset);
         self.count = 0;
         self.poll = config.min_poll;
         if self.mode == Mode::NeverSet {
             self.mode = Mode::Measuring;
-            self.base = (hardware_offset, now);
+            self.base = Measurement { offset: hardware_offset, at: now };
         } else {
             self.mode = Mode::Synchronized;
         }
@@ -166,13 +175,14 @@ impl Discipline {
         // The rest of the current slew is expected, and no jitter.
         let surprise = offset - clock.pending(now);
         self.jitter = average(self.jitter, surprise.abs().max(config.resolution()));
+
         match self.mode {
             Mode::NeverSet => {
                 self.mode = Mode::Measuring;
-                self.base = (hardware_offset, now);
+                self.base = Measurement { offset: hardware_offset, at: now };
             }
             Mode::Measuring => {
-                if (now - self.base.1).seconds() >= config.stepout.as_secs_f64() {
+                if (now - self.base.at).seconds() >= config.stepout.as_secs_f64() {
                     self.learn_frequency(hardware_offset, now, clock, config);
                     self.mode = Mode::Synchronized;
                 }
@@ -184,6 +194,7 @@ impl Discipline {
                 self.mode = Mode::Synchronized;
             }
         }
+
         let interval = power_of_two(self.poll).min(config.allan.as_secs_f64());
         clock.slew(now, offset, PLL_GAIN * interval);
     }
@@ -193,7 +204,8 @@ impl Discipline {
     /// new best sample makes an update. With one poll interval at most, as in the appendix, it
     /// would take days to learn the frequency.
     fn frequency_change(&self, offset: f64, surprise: f64, since: f64, config: &Config) -> f64 {
-        let (poll, allan) = (power_of_two(self.poll), config.allan.as_secs_f64());
+        let poll = power_of_two(self.poll);
+        let allan = config.allan.as_secs_f64();
         let mut change = 0.0;
         if poll > allan / 2.0 {
             let gain = (FLL_GAIN - f64::from(self.poll)).max(AVERAGE);
@@ -212,8 +224,7 @@ impl Discipline {
         clock: &mut SoftwareClock,
         config: &Config,
     ) {
-        let (base, began) = self.base;
-        let measured = (hardware_offset - base) / (now - began).seconds().max(1.0);
+        let measured = (hardware_offset - self.base.offset) / (now - self.base.at).seconds().max(1.0);
         self.change_frequency(measured - clock.frequency(), now, clock, config);
     }
 
@@ -231,7 +242,8 @@ impl Discipline {
             if self.count > POLL_LIMIT {
                 self.count = POLL_LIMIT;
                 if self.poll < config.max_poll {
-                    (self.count, self.poll) = (0, self.poll + 1);
+                    self.count = 0;
+                    self.poll += 1;
                 }
             }
         } else {
@@ -239,7 +251,8 @@ impl Discipline {
             if self.count < -POLL_LIMIT {
                 self.count = -POLL_LIMIT;
                 if self.poll > config.min_poll {
-                    (self.count, self.poll) = (0, self.poll - 1);
+                    self.count = 0;
+                    self.poll -= 1;
                 }
             }
         }

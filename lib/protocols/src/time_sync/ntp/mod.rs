@@ -124,6 +124,7 @@ use core::time::Duration;
 use synod_estimators::ntp::power_of_two;
 use synod_machine::{Context, Effects, Input, Machine, Mono, Needs, Never, NodeId, Picture, Sentence, View};
 
+use super::LastStep;
 use crate::pictures;
 
 pub use association::{Association, Refused};
@@ -160,8 +161,8 @@ pub struct Ntp {
     clock: SoftwareClock,
     discipline: Discipline,
     system: System,
-    /// The time of the last step, and the wall clock's time and error then: `reading` uses them.
-    seen: (Mono, Timestamp, Duration),
+    seen: LastStep,
+    /// The frequency correction on disk, in parts per billion.
     saved: Option<i32>,
 }
 
@@ -171,12 +172,27 @@ struct System {
     follows: Option<NodeId>,
     stratum: u8,
     root_delay: f64,
-    /// The lowest and the highest value of true time minus hardware time, in seconds.
-    ahead: (f64, f64),
+    /// The range of true time minus hardware time.
+    ahead: Bounds,
     /// The hardware time of the last update.
     updated: Timestamp,
     /// Whether a majority of servers agrees.
     has_majority: bool,
+}
+
+/// The lowest and the highest value of an offset, in seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Bounds {
+    least: f64,
+    most: f64,
+}
+
+impl Bounds {
+    /// The range of the true time relative to the clock; zero if no majority has a common point.
+    fn of_true_time(candidates: &[Candidate]) -> Self {
+        let (least, most) = correctness(candidates).unwrap_or_default();
+        Bounds { least, most }
+    }
 }
 
 type Fx<'a> = Effects<'a, Ntp>;
@@ -207,7 +223,7 @@ impl Ntp {
             clock: SoftwareClock::new(zero, 0.0),
             discipline: Discipline::new(false, zero, &config),
             system: System { stratum: STRATUM_MAX, ..System::default() },
-            seen: (Mono::ZERO, zero, Duration::ZERO),
+            seen: LastStep::before_start(),
             saved: None,
             config,
         }
@@ -256,7 +272,7 @@ impl Ntp {
 
     /// The server that it follows; `None` while no majority agrees.
     pub fn follows(&self) -> Option<NodeId> {
-        self.system.follows.filter(|_| self.system.has_majority)
+        if self.system.has_majority { self.system.follows } else { None }
     }
 
     /// The clock discipline.
@@ -271,11 +287,11 @@ impl Ntp {
 
     /// The time and its error at the last step.
     pub fn reading(&self) -> Reading {
-        let (mono, wall, error) = self.seen;
+        let LastStep { now, wall, wall_error } = self.seen;
         if self.is_primary {
-            return Reading { time: wall, error: Some(error), stratum: 1 };
+            return Reading { time: wall, error: Some(wall_error), stratum: 1 };
         }
-        let hardware = self.hardware(mono);
+        let hardware = self.hardware(now);
         let is_synchronized = self.system.stratum < STRATUM_MAX;
         let error = self.error(hardware);
         Reading {
@@ -296,7 +312,7 @@ impl Ntp {
 
     /// The highest error of the clock, in seconds.
     fn error(&self, hardware: Timestamp) -> f64 {
-        let (least, most) = self.system.ahead;
+        let Bounds { least, most } = self.system.ahead;
         let correction = self.clock.correction(hardware);
         let drift = self.config.phi() * (hardware - self.system.updated).seconds().max(0.0);
         (most - correction).max(correction - least).max(0.0) + drift
@@ -306,11 +322,13 @@ impl Ntp {
         let wall = Timestamp::since_epoch(cx.wall.since_epoch) + self.initial;
         let elapsed = i64::try_from(cx.now.since_start().as_nanos()).unwrap_or(i64::MAX);
         self.epoch = wall + -Offset::from_nanoseconds(elapsed);
-        let Write::Frequency(known) = saved.last().copied().unwrap_or(Write::Frequency(0));
+
+        self.saved = saved.last().map(|Write::Frequency(ppb)| *ppb);
+        let known = self.saved.unwrap_or(0);
         let most = i32::try_from(self.config.frequency_max_ppb).unwrap_or(i32::MAX);
         self.clock = SoftwareClock::new(wall, f64::from(known.clamp(-most, most)) * 1e-9);
         self.discipline = Discipline::new(!saved.is_empty(), wall, &self.config);
-        self.saved = saved.last().map(|_| known);
+
         let spread = Duration::from_secs_f64(power_of_two(self.config.min_poll.min(1)));
         for server in self.associations.keys() {
             fx.arm(Timer::Poll(*server), Duration::ZERO..=spread);
@@ -353,6 +371,7 @@ impl Ntp {
         let is_lost = association.on_request(question.transmit, hardware);
         let is_in_burst = association.is_in_burst();
         fx.send(server, question);
+
         let shortest = self.config.min_poll.min(1);
         let exponent = if is_in_burst { shortest } else { self.discipline.poll() };
         let interval = Duration::from_secs_f64(power_of_two(exponent));
@@ -374,9 +393,11 @@ impl Ntp {
 
     fn on_answer(&mut self, from: NodeId, packet: &Packet, cx: &Context<'_>, fx: &mut Fx) {
         let hardware = self.hardware(cx.now);
-        let (poll, oscillator) = (self.discipline.poll(), self.oscillator());
+        let poll = self.discipline.poll();
+        let oscillator = self.oscillator();
         let Some(association) = self.associations.get_mut(&from) else {
-            return fx.note("ntp answers of strangers", 1);
+            fx.note("ntp answers of strangers", 1);
+            return;
         };
         match association.on_answer(packet, hardware, oscillator, &self.config, poll) {
             Ok(is_new) => {
@@ -394,10 +415,10 @@ impl Ntp {
     /// Selects the servers to use, and adjusts the clock if there is a new sample.
     fn select(&mut self, hardware: Timestamp, is_new: bool, fx: &mut Fx) {
         let is_first = self.system.stratum >= STRATUM_MAX;
-        let bursts = self.associations.values().filter(|a| a.is_reachable() && a.is_in_burst()).count();
-        if is_first && bursts > 0 && (!self.has_own_clock || 2 * bursts >= self.voters()) {
+        if is_first && self.waits_for_bursts() {
             return;
         }
+
         let (survivors, correct) = self.survivors(hardware);
         let best = survivors.first().copied();
         let kept = survivors
@@ -412,20 +433,31 @@ impl Ntp {
             return;
         };
         let is_kept = kept.is_some();
+
         // Use each sample once, and none while the followed server has no new one.
         let is_newer = self
             .associations
             .get(&followed.node)
             .and_then(Association::filtered)
             .is_some_and(|filtered| filtered.at > self.system.updated);
-        if (is_new && is_newer) || (self.has_own_clock && self.system.follows != Some(followed.node)) {
+        let follows_at_once = self.has_own_clock && self.system.follows != Some(followed.node);
+        if (is_new && is_newer) || follows_at_once {
             self.adjust_clock(&survivors, &followed, correct, hardware, fx);
         }
+
         let has_majority = is_kept || self.system.follows == Some(followed.node);
         if self.system.has_majority && !has_majority {
             fx.emit(Event::Holdover);
         }
         self.system.has_majority = has_majority;
+    }
+
+    /// Whether servers that answer are still in their initial bursts. With its own clock, a node
+    /// waits only while these are at least half of the voters.
+    fn waits_for_bursts(&self) -> bool {
+        let servers = self.associations.values();
+        let bursts = servers.filter(|server| server.is_reachable() && server.is_in_burst()).count();
+        bursts > 0 && (!self.has_own_clock || 2 * bursts >= self.voters())
     }
 
     fn is_waiting_for_step(&self) -> bool {
@@ -434,71 +466,78 @@ impl Ntp {
 
     /// The number of servers that give the time.
     fn voters(&self) -> usize {
-        self.associations.values().filter(|a| a.is_reachable() && a.stratum() < STRATUM_MAX).count()
+        let servers = self.associations.values();
+        servers.filter(|server| server.is_reachable() && server.stratum() < STRATUM_MAX).count()
+    }
+
+    /// The servers that could be followed.
+    fn candidates(&self, hardware: Timestamp) -> Vec<Candidate> {
+        let follows = self.system.follows;
+        let correction = self.clock.correction(hardware);
+        let oscillator = self.oscillator();
+        let poll = self.discipline.poll();
+        let candidate = |(node, server): (&NodeId, &Association)| {
+            server.candidate(*node, self.me, follows, correction, hardware, oscillator, &self.config, poll)
+        };
+        self.associations.iter().filter_map(candidate).collect()
     }
 
     /// The candidates whose offsets are averaged, the best first, and the range of the true time
     /// relative to the clock.
-    fn survivors(&self, hardware: Timestamp) -> (Vec<Candidate>, (f64, f64)) {
-        let (correction, oscillator) = (self.clock.correction(hardware), self.oscillator());
-        let poll = self.discipline.poll();
-        let candidates: Vec<Candidate> = self
-            .associations
-            .iter()
-            .filter_map(|(node, association)| {
-                let follows = self.system.follows;
-                association.candidate(
-                    *node,
-                    self.me,
-                    follows,
-                    correction,
-                    hardware,
-                    oscillator,
-                    &self.config,
-                    poll,
-                )
-            })
-            .collect();
+    fn survivors(&self, hardware: Timestamp) -> (Vec<Candidate>, Bounds) {
+        let candidates = self.candidates(hardware);
         if self.config.flaws.trust_anybody {
             let nearest = candidates.into_iter().min_by(|one, other| one.distance.total_cmp(&other.distance));
             let nearest: Vec<Candidate> = nearest.into_iter().collect();
-            let correct = correctness(&nearest).unwrap_or_default();
+            let correct = Bounds::of_true_time(&nearest);
             return (nearest, correct);
         }
+
         let select = if self.has_own_clock { overlapping } else { truechimers };
         let mut chimers = select(&candidates, self.config.distance_max.as_secs_f64());
         // The first server with enough samples would be a majority by itself.
         if self.is_waiting_for_step() && 2 * chimers.len() <= self.voters() {
             chimers.clear();
         }
-        (cluster(chimers, self.config.survivors_min), correctness(&candidates).unwrap_or_default())
+        (cluster(chimers, self.config.survivors_min), Bounds::of_true_time(&candidates))
     }
 
     fn adjust_clock(
         &mut self,
         survivors: &[Candidate],
         followed: &Candidate,
-        correct: (f64, f64),
+        correct: Bounds,
         hardware: Timestamp,
         fx: &mut Fx,
     ) {
         let before = self.clock.correction(hardware);
         let combined = combine(survivors, followed);
-        let (mut config, error) = (self.config.clone(), self.error(hardware));
-        let is_contradicted = self.has_own_clock && (correct.0 > error || correct.1 < -error);
+        let mut config = self.config.clone();
+        let error = self.error(hardware);
+        let is_contradicted = self.has_own_clock && (correct.least > error || correct.most < -error);
         if self.is_waiting_for_step() {
-            (config.step_threshold, config.panic_threshold) = (Duration::ZERO, Duration::MAX);
+            config.step_threshold = Duration::ZERO;
+            config.panic_threshold = Duration::MAX;
         }
+
         let outcome = self.discipline.update(combined.offset, hardware, &mut self.clock, &config);
         match outcome {
-            Outcome::Panic => return fx.emit(Event::Panicked(Offset::from_seconds(combined.offset))),
-            Outcome::Ignored if is_contradicted => {
-                return fx.emit(Event::Panicked(Offset::from_seconds(combined.offset)));
+            Outcome::Panic => {
+                fx.emit(Event::Panicked(Offset::from_seconds(combined.offset)));
+                return;
             }
-            Outcome::Ignored => return fx.note("ntp spikes ignored", 1),
+            Outcome::Ignored if is_contradicted => {
+                fx.emit(Event::Panicked(Offset::from_seconds(combined.offset)));
+                return;
+            }
+            Outcome::Ignored => {
+                fx.note("ntp spikes ignored", 1);
+                return;
+            }
             Outcome::Slewed => fx.note("ntp slews", 1),
             Outcome::Stepped(seconds) => fx.emit(Event::Stepped(Offset::from_seconds(seconds))),
         }
+
         let Some(association) = self.associations.get(&followed.node) else { return };
         let Some(filtered) = association.filtered().copied() else { return };
         if self.system.follows != Some(followed.node) {
@@ -508,7 +547,7 @@ impl Ntp {
             follows: Some(followed.node),
             stratum: followed.stratum.saturating_add(1).min(STRATUM_MAX),
             root_delay: filtered.root_delay + filtered.delay,
-            ahead: (before + correct.0, before + correct.1),
+            ahead: Bounds { least: before + correct.least, most: before + correct.most },
             updated: hardware,
             has_majority: true,
         };
@@ -545,7 +584,7 @@ impl Machine for Ntp {
     const SENTENCES: &'static [Sentence] = pictures::clocks::NTP_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
-        self.seen = (cx.now, Timestamp::since_epoch(cx.wall.since_epoch), cx.wall.error);
+        self.seen = LastStep::of(cx);
         match input {
             Input::Start { saved } => self.start(&saved, cx, fx),
             Input::Receive { from, message } => self.receive(from, &message, cx, fx),
@@ -572,10 +611,8 @@ impl Machine for Ntp {
         view.text("mode", mode);
         view.text("frequency ppm", format_args!("{:.1}", self.clock.frequency() * 1e6));
         view.show("poll", self.discipline.poll());
-        view.list(
-            "reachable",
-            self.associations.iter().filter(|(_, it)| it.is_reachable()).map(|(node, _)| node),
-        );
+        let reachable = self.associations.iter().filter(|(_, server)| server.is_reachable());
+        view.list("reachable", reachable.map(|(node, _)| node));
     }
 
     fn is_routine_message(_: &Packet) -> bool {

@@ -28,21 +28,45 @@ pub struct Candidate {
     pub jitter: f64,
 }
 
+/// An end or the midpoint of an interval.
+#[derive(Clone, Copy)]
+struct Edge {
+    at: f64,
+    kind: EdgeKind,
+}
+
+/// Lower ends sort first, so that intervals that touch have this point in common.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum EdgeKind {
+    Low,
+    Middle,
+    High,
+}
+
+fn sort(edges: &mut [Edge]) {
+    edges.sort_by(|one, other| one.at.total_cmp(&other.at).then(one.kind.cmp(&other.kind)));
+}
+
 /// The interval that the highest number of intervals have in common, and their number (Marzullo
 /// 1984). If there are several, the first.
 pub fn marzullo(intervals: &[(f64, f64)]) -> Option<(f64, f64, usize)> {
-    let mut edges: Vec<(f64, i32)> = Vec::new();
+    let mut edges = Vec::new();
     for (low, high) in intervals {
-        edges.push((*low, -1));
-        edges.push((*high, 1));
+        edges.push(Edge { at: *low, kind: EdgeKind::Low });
+        edges.push(Edge { at: *high, kind: EdgeKind::High });
     }
-    // Lower ends first, so that intervals that touch have this point in common.
-    edges.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
-    let (mut count, mut best) = (0, None::<(f64, f64, i32)>);
-    for (index, (edge, kind)) in edges.iter().enumerate() {
-        count -= kind;
-        if *kind == -1 && best.is_none_or(|(_, _, most)| count > most) {
-            best = Some((*edge, edges[index + 1].0, count));
+    sort(&mut edges);
+
+    let mut count: i32 = 0;
+    let mut best = None;
+    for (index, edge) in edges.iter().enumerate() {
+        if edge.kind == EdgeKind::High {
+            count -= 1;
+            continue;
+        }
+        count += 1;
+        if best.is_none_or(|(_, _, most)| count > most) {
+            best = Some((edge.at, edges[index + 1].at, count));
         }
     }
     best.map(|(low, high, count)| (low, high, count.unsigned_abs() as usize))
@@ -68,7 +92,7 @@ pub fn intersection(candidates: &[Candidate]) -> Option<Intersection> {
     let edges = edges(candidates);
     let count = candidates.len();
     for falsetickers in (0..count).take_while(|allowed| 2 * allowed < count) {
-        let Some((low, high, outside)) = shared(&edges, count - falsetickers) else { continue };
+        let Some(Shared { low, high, outside }) = shared(&edges, count - falsetickers) else { continue };
         if outside <= falsetickers && low <= high {
             return Some(Intersection { low, high, falsetickers });
         }
@@ -80,58 +104,76 @@ pub fn intersection(candidates: &[Candidate]) -> Option<Intersection> {
 /// the highest point that is in as many intervals. The intersection can be narrower and exclude the
 /// true time, because a slightly wrong server can agree with some correct ones.
 pub fn correctness(candidates: &[Candidate]) -> Option<(f64, f64)> {
-    shared(&edges(candidates), majority(candidates.len())).map(|(low, high, _)| (low, high))
+    let Shared { low, high, .. } = shared(&edges(candidates), majority(candidates.len()))?;
+    Some((low, high))
 }
 
-/// The ends of all intervals (-1: low, 1: high) and their midpoints (0), in order.
-fn edges(candidates: &[Candidate]) -> Vec<(f64, i32)> {
-    let mut edges: Vec<(f64, i32)> = Vec::new();
+/// The ends of all intervals and their midpoints, in order.
+fn edges(candidates: &[Candidate]) -> Vec<Edge> {
+    let mut edges = Vec::new();
     for Candidate { offset, distance, .. } in candidates {
-        edges.extend([(offset - distance, -1), (*offset, 0), (offset + distance, 1)]);
+        edges.push(Edge { at: offset - distance, kind: EdgeKind::Low });
+        edges.push(Edge { at: *offset, kind: EdgeKind::Middle });
+        edges.push(Edge { at: offset + distance, kind: EdgeKind::High });
     }
-    edges.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)));
+    sort(&mut edges);
     edges
 }
 
-/// The lowest and the highest point that are in `wanted` intervals, and the number of midpoints
+/// The lowest and the highest point that are in enough intervals, and the number of midpoints
 /// outside.
-fn shared(edges: &[(f64, i32)], wanted: usize) -> Option<(f64, f64, usize)> {
-    let reach = |edges: &mut dyn Iterator<Item = (f64, i32)>| {
-        let (mut inside, mut outside) = (0, 0);
-        for (edge, kind) in edges {
-            inside -= kind;
-            if inside >= wanted as i32 {
-                return Some((edge, outside));
-            }
-            outside += usize::from(kind == 0);
+struct Shared {
+    low: f64,
+    high: f64,
+    outside: usize,
+}
+
+fn shared(edges: &[Edge], wanted: usize) -> Option<Shared> {
+    let (low, below) = sweep(edges.iter(), EdgeKind::Low, wanted)?;
+    let (high, above) = sweep(edges.iter().rev(), EdgeKind::High, wanted)?;
+    Some(Shared { low, high, outside: below + above })
+}
+
+/// Walks along the edges until it is in `wanted` intervals, each of which it enters at its edge of
+/// the kind `entry`. Returns that point, and the number of midpoints that it has passed.
+fn sweep<'a>(edges: impl Iterator<Item = &'a Edge>, entry: EdgeKind, wanted: usize) -> Option<(f64, usize)> {
+    let mut inside = 0;
+    let mut midpoints = 0;
+    for edge in edges {
+        if edge.kind == EdgeKind::Middle {
+            midpoints += 1;
+        } else if edge.kind == entry {
+            inside += 1;
+        } else {
+            inside -= 1;
         }
-        None
-    };
-    let (low, below) = reach(&mut edges.iter().copied())?;
-    let (high, above) = reach(&mut edges.iter().rev().map(|(edge, kind)| (*edge, -kind)))?;
-    Some((low, high, below + above))
+        if inside >= wanted as i32 {
+            return Some((edge.at, midpoints));
+        }
+    }
+    None
 }
 
 /// The truechimers: the candidates with their midpoint in the intersection, the best first: by
 /// stratum, then by distance.
 pub fn truechimers(candidates: &[Candidate], distance_max: f64) -> Vec<Candidate> {
     let Some(Intersection { low, high, .. }) = intersection(candidates) else { return Vec::new() };
-    best_first(
-        candidates.iter().filter(|c| (low..=high).contains(&c.offset)).copied().collect(),
-        distance_max,
-    )
+    let is_inside = |server: &&Candidate| (low..=high).contains(&server.offset);
+    best_first(candidates.iter().filter(is_inside).copied().collect(), distance_max)
 }
 
 /// As [`truechimers`], but a candidate only needs a point in the range of [`correctness`]. The RFC's
 /// rule rejects a correct but distant server beside a near one, whose interval is much narrower.
 pub fn overlapping(candidates: &[Candidate], distance_max: f64) -> Vec<Candidate> {
     let Some((low, high)) = correctness(candidates) else { return Vec::new() };
-    let overlaps = |c: &&Candidate| c.offset - c.distance <= high && c.offset + c.distance >= low;
+    let overlaps = |server: &&Candidate| {
+        server.offset - server.distance <= high && server.offset + server.distance >= low
+    };
     best_first(candidates.iter().filter(overlaps).copied().collect(), distance_max)
 }
 
 fn best_first(mut chimers: Vec<Candidate>, distance_max: f64) -> Vec<Candidate> {
-    let metric = |c: &Candidate| distance_max * f64::from(c.stratum) + c.distance;
+    let metric = |server: &Candidate| distance_max * f64::from(server.stratum) + server.distance;
     chimers.sort_by(|one, other| metric(one).total_cmp(&metric(other)));
     chimers
 }
@@ -141,20 +183,24 @@ fn best_first(mut chimers: Vec<Candidate>, distance_max: f64) -> Vec<Candidate> 
 /// `survivors_min` are left. Keeps the order.
 pub fn cluster(mut survivors: Vec<Candidate>, survivors_min: usize) -> Vec<Candidate> {
     while survivors.len() > survivors_min.max(1) {
-        let selection_jitter = |c: &Candidate| {
-            let squares: f64 =
-                survivors.iter().map(|other| (c.offset - other.offset) * (c.offset - other.offset)).sum();
-            libm::sqrt(squares / (survivors.len() - 1) as f64)
-        };
-        let smallest = survivors.iter().map(|c| c.jitter).fold(f64::INFINITY, f64::min);
-        let jitters: Vec<f64> = survivors.iter().map(selection_jitter).collect();
-        let worst = (0..jitters.len()).max_by(|one, other| jitters[*one].total_cmp(&jitters[*other]));
+        let smallest = survivors.iter().map(|server| server.jitter).fold(f64::INFINITY, f64::min);
+        let jitters = survivors.iter().map(|server| selection_jitter(server, &survivors));
+        let worst = jitters.enumerate().max_by(|(_, one), (_, other)| one.total_cmp(other));
         match worst {
-            Some(worst) if jitters[worst] >= smallest => drop(survivors.remove(worst)),
+            Some((index, jitter)) if jitter >= smallest => {
+                survivors.remove(index);
+            }
             _ => break,
         }
     }
     survivors
+}
+
+/// How much a server's offset differs from those of the other survivors, as a root mean square.
+fn selection_jitter(server: &Candidate, survivors: &[Candidate]) -> f64 {
+    let differences = survivors.iter().map(|other| server.offset - other.offset);
+    let squares: f64 = differences.map(|difference| difference * difference).sum();
+    libm::sqrt(squares / (survivors.len() - 1) as f64)
 }
 
 /// The combined offset of the survivors.
@@ -168,7 +214,9 @@ pub struct Combined {
 
 /// Averages the survivors, which include `followed`.
 pub fn combine(survivors: &[Candidate], followed: &Candidate) -> Combined {
-    let (mut weights, mut offsets, mut squares) = (0.0, 0.0, 0.0);
+    let mut weights = 0.0;
+    let mut offsets = 0.0;
+    let mut squares = 0.0;
     for survivor in survivors {
         let weight = 1.0 / survivor.distance.max(1e-9);
         weights += weight;
