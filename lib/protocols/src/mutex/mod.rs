@@ -33,6 +33,15 @@ pub enum Reply {
     Refused,
 }
 
+/// Where a process is with its critical section, as a word for its view.
+fn part(is_inside: bool, waits: bool) -> &'static str {
+    match (is_inside, waits) {
+        (true, _) => "inside",
+        (false, true) => "waits",
+        (false, false) => "idle",
+    }
+}
+
 /// The first places of a queue, as pairs for a picture.
 fn places<T>(queue: impl Iterator<Item = T>) -> impl Iterator<Item = (&'static str, T)> {
     ["first", "second", "third", "fourth"].into_iter().zip(queue)

@@ -214,12 +214,7 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        let part = match (self.is_inside, self.waiting) {
-            (true, _) => "inside",
-            (false, Some(_)) => "waits",
-            (false, None) => "idle",
-        };
-        view.text("part", part);
+        view.text("part", super::part(self.is_inside, self.waiting.is_some()));
         if self.me == self.coordinator {
             view.list("holder", self.queue.holder);
             view.list("queue", &self.queue.waiting);

@@ -233,12 +233,7 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        let part = match (self.inside, self.waiting) {
-            (Some(_), _) => "inside",
-            (None, Some(_)) => "waits",
-            (None, None) => "idle",
-        };
-        view.text("part", part);
+        view.text("part", super::part(self.inside.is_some(), self.waiting.is_some()));
         view.show("clock", self.clock);
         view.pairs("queue", self.queue.iter().map(|(stamp, node)| (node, stamp)));
         view.pairs("heard", &self.heard);

@@ -415,12 +415,7 @@ impl Machine for Process {
     }
 
     fn inspect(&self, view: &mut View) {
-        let part = match (self.inside(), self.waiting()) {
-            (Some(_), _) => "inside",
-            (None, Some(_)) => "waits",
-            (None, None) => "idle",
-        };
-        view.text("part", part);
+        view.text("part", super::part(self.inside().is_some(), self.waiting().is_some()));
         view.list("request", self.attempt.map(|attempt| attempt.stamp));
         view.list("permissions", &self.permissions);
         view.pairs("deferred", &self.deferred);

@@ -63,16 +63,18 @@
 //! ```
 
 pub mod invariants;
+pub(super) mod scope;
 mod types;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use synod_machine::{
-    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Sentence, Ticket, View,
 };
 
 use crate::credible::credible_max;
 use crate::pictures;
+use scope::PassOn;
 pub use types::{Command, Event, GlobalState, Message, Part, Recordable, Reply, SnapshotId, Topology};
 
 /// This file, for programs that print the text above.
@@ -293,12 +295,22 @@ impl<M: Recordable> ChandyLamport<M> {
     /// Steps the application. Its messages must not overtake a marker that waits.
     fn step_application(&mut self, cx: &Context<'_>, input: Input<M>, fx: &mut Effects<'_, Self>) {
         let Self { application, held, marker_held, .. } = self;
-        let mut wrap = Wrap { held };
+
+        // Remember which write a message waits for, so that a later marker can wait as long.
+        let wrap_message = |to: NodeId, message: M::Message, after: Option<Ticket>| {
+            if let Some(after) = after {
+                let last = held.entry(to).or_insert(after);
+                *last = after.max(*last);
+            }
+            Message::Application(message)
+        };
+        let mut scope = PassOn { wrap_message };
+
         match *marker_held {
             Some(ticket) => {
-                fx.hold(ticket, |fx| fx.scope(&mut wrap, |fx| application.step(cx, input, fx)));
+                fx.hold(ticket, |fx| fx.scope(&mut scope, |fx| application.step(cx, input, fx)));
             }
-            None => fx.scope(&mut wrap, |fx| application.step(cx, input, fx)),
+            None => fx.scope(&mut scope, |fx| application.step(cx, input, fx)),
         }
     }
 
@@ -351,49 +363,5 @@ impl<M: Recordable> Machine for ChandyLamport<M> {
         view.pairs("collected", self.collections.iter().map(|(id, collection)| (id, collection.parts.len())));
         self.application.inspect(view);
         view.waits_for(self.recordings().flat_map(|(_, open)| open.iter().copied()));
-    }
-}
-
-/// Passes the application's effects on, and records the messages that are held back.
-struct Wrap<'a> {
-    held: &'a mut BTreeMap<NodeId, Ticket>,
-}
-
-impl<M: Recordable> Scope<M, ChandyLamport<M>> for Wrap<'_> {
-    fn message(
-        &mut self,
-        to: NodeId,
-        message: M::Message,
-        after: Option<Ticket>,
-    ) -> Message<M::Message, M::State> {
-        if let Some(after) = after {
-            let last = self.held.entry(to).or_insert(after);
-            *last = after.max(*last);
-        }
-        Message::Application(message)
-    }
-
-    fn timer(&mut self, timer: M::Timer) -> M::Timer {
-        timer
-    }
-
-    fn write(&mut self, write: M::Write) -> M::Write {
-        write
-    }
-
-    fn work(&mut self, job: M::Job, fx: &mut Effects<'_, ChandyLamport<M>>) {
-        fx.work(job);
-    }
-
-    fn reply(&mut self, id: RequestId, reply: M::Reply, fx: &mut Effects<'_, ChandyLamport<M>>) {
-        fx.reply(id, Reply::Application(reply));
-    }
-
-    fn event(&mut self, event: M::Event, fx: &mut Effects<'_, ChandyLamport<M>>) {
-        fx.emit(Event::Application(event));
-    }
-
-    fn forget(&mut self, before: Ticket, fx: &mut Effects<'_, ChandyLamport<M>>) {
-        fx.forget(before);
     }
 }

@@ -64,9 +64,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use synod_machine::{
-    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Scope, Sentence, Ticket, View,
+    Context, Effects, Input, Machine, Needs, NodeId, Picture, RequestId, Sentence, Ticket, View,
 };
 
+use super::chandy_lamport::scope::PassOn;
 use super::chandy_lamport::{COLLECTIONS_MAX, Command, Event, Recordable, Reply, SnapshotId, Topology};
 use crate::credible::credible_max;
 use crate::pictures;
@@ -250,9 +251,16 @@ impl<M: Recordable> LaiYang<M> {
         }
     }
 
+    /// Steps the application. Its messages get their colour, and are kept (rules 2 and 4).
     fn step_application(&mut self, cx: &Context<'_>, input: Input<M>, fx: &mut Effects<'_, Self>) {
         let Self { application, history, colour, .. } = self;
-        fx.scope(&mut Colouring { history, colour: *colour }, |fx| application.step(cx, input, fx));
+        let wrap_message = |to: NodeId, message: M::Message, _: Option<Ticket>| {
+            let count = history.counts.entry(to).or_insert(0);
+            *count += 1;
+            history.sent.entry(to).or_default().push((*count, message.clone()));
+            Message { colour: *colour, body: Body::Application { number: *count, message } }
+        };
+        fx.scope(&mut PassOn { wrap_message }, |fx| application.step(cx, input, fx));
     }
 }
 
@@ -289,50 +297,5 @@ impl<M: Recordable> Machine for LaiYang<M> {
             view.show("complete", self.collection.complete());
         }
         self.application.inspect(view);
-    }
-}
-
-/// Passes the application's effects on, gives messages their colour, and keeps them (rules 2 and
-/// 4).
-struct Colouring<'a, T> {
-    history: &'a mut History<T>,
-    colour: u64,
-}
-
-impl<M: Recordable> Scope<M, LaiYang<M>> for Colouring<'_, M::Message> {
-    fn message(
-        &mut self,
-        to: NodeId,
-        message: M::Message,
-        _: Option<Ticket>,
-    ) -> Message<M::Message, M::State> {
-        let count = self.history.counts.entry(to).or_insert(0);
-        *count += 1;
-        self.history.sent.entry(to).or_default().push((*count, message.clone()));
-        Message { colour: self.colour, body: Body::Application { number: *count, message } }
-    }
-
-    fn timer(&mut self, timer: M::Timer) -> M::Timer {
-        timer
-    }
-
-    fn write(&mut self, write: M::Write) -> M::Write {
-        write
-    }
-
-    fn work(&mut self, job: M::Job, fx: &mut Effects<'_, LaiYang<M>>) {
-        fx.work(job);
-    }
-
-    fn reply(&mut self, id: RequestId, reply: M::Reply, fx: &mut Effects<'_, LaiYang<M>>) {
-        fx.reply(id, Reply::Application(reply));
-    }
-
-    fn event(&mut self, event: M::Event, fx: &mut Effects<'_, LaiYang<M>>) {
-        fx.emit(Event::Application(event));
-    }
-
-    fn forget(&mut self, before: Ticket, fx: &mut Effects<'_, LaiYang<M>>) {
-        fx.forget(before);
     }
 }
