@@ -29,7 +29,10 @@ pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Option<T>, RequestError> {
     let (sender, result) = oneshot::channel();
-    spawn(name, move || drop(sender.send(work())))?;
+    spawn(name, move || {
+        // The caller may have gone.
+        let _ = sender.send(work());
+    })?;
     Ok(result.await.ok())
 }
 

@@ -120,10 +120,12 @@ impl ForceInquiry {
             let text = ask_briefly(url, &self.config, &self.tls).await?;
             let data = Membership::peer_data(&text)?;
             // A member that can read none of its files does not know its own id.
-            let listed =
-                self.config.members.iter().find(|member| data.is_waiting && member.urls.contains(url));
-            let id = listed.map(|member| NodeId(member.id));
-            Some((id.or_else(|| Membership::author(&text, self.config.cluster_id))?, data))
+            let listed = self.config.members.iter().find(|member| member.urls.contains(url));
+            let id = match listed {
+                Some(member) if data.is_waiting => NodeId(member.id),
+                _ => Membership::author(&text, self.config.cluster_id)?,
+            };
+            Some((id, data))
         };
         let answers = join_all(self.config.other_urls().map(ask)).await;
         answers.into_iter().flatten().filter(|(id, _)| id.0 != self.config.member_id).collect()

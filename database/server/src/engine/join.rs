@@ -140,7 +140,8 @@ pub async fn rejoin(
 /// Restarts a founder that turns out to be the empty disk of a member of a restored cluster, whose
 /// other members were down at its start. Their cluster has another id, so they never greet it.
 pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
-    let (config, shared) = (&handle.config, &handle.shared);
+    let config = &handle.config;
+    let shared = &handle.shared;
     // Members of the cluster from before a restore may still run.
     if shared.lives.record().is_restored || shared.recovery.is_recovering() {
         return;
@@ -155,9 +156,8 @@ pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
                 "the cluster {:x} knows this member with another data directory (is its disk mounted?)",
                 membership.cluster_id
             );
-            return recovery::end_for_restart(shared, &reason, || {
-                set_aside::prepare(&config.data_dir, &membership)
-            });
+            recovery::end_for_restart(shared, &reason, || set_aside::prepare(&config.data_dir, &membership));
+            return;
         }
         tokio::time::sleep(FOUNDING_PATIENCE).await;
     }
@@ -222,7 +222,10 @@ pub async fn survivors(config: &MemberConfig, tls: &TlsOptions) -> Survivors {
         let is_peer = cluster_id == config.cluster_id
             && member_id != config.member_id
             && config.members.iter().any(|member| member.id == member_id);
-        Some((NodeId(member_id), Membership::survivor(&text).filter(|_| is_peer)?))
+        if !is_peer {
+            return None;
+        }
+        Some((NodeId(member_id), Membership::survivor(&text)?))
     };
     join_all(config.other_urls().map(ask)).await.into_iter().flatten().collect()
 }
@@ -243,7 +246,7 @@ async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Members
 
 async fn ask_text(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Bytes, String> {
     let address = peer_url::address(url).ok_or("expected a peer URL such as http://10.0.0.1:2380")?;
-    let tls = tls.filter(|_| !peer_url::is_plain(url));
+    let tls = if peer_url::is_plain(url) { None } else { tls };
     ask_introduction(&address, tls, &Timeouts::default()).await.map_err(|error| error.to_string())
 }
 

@@ -70,8 +70,14 @@ pub struct Member {
 struct Threads {
     shared: Arc<Shared>,
     handles: Vec<JoinHandle<()>>,
-    /// The threads that watch progress, files and free space. Each ends when its sender is dropped.
-    monitors: Vec<(mpsc::Sender<()>, JoinHandle<()>)>,
+    monitors: Vec<Monitor>,
+}
+
+/// A thread that watches progress, files or free space.
+struct Monitor {
+    /// The thread ends when this is dropped.
+    sender: mpsc::Sender<()>,
+    thread: JoinHandle<()>,
 }
 
 impl Threads {
@@ -88,18 +94,25 @@ impl Threads {
         self.join();
         let Shared { lives, freshness, .. } = &*self.shared;
         {
-            let (mut status, mut record) = (self.shared.raft_status(), lives.record());
+            let mut status = self.shared.raft_status();
+            let mut record = lives.record();
             record.committed = record.committed.max(status.last_committed);
             let is_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
             record.stopped_at = is_in_order.then_some(status.records_at_close);
-            if let Some((note, records)) = status.log_note.as_mut().zip(record.stopped_at) {
+            if let Some(note) = &mut status.log_note
+                && let Some(records) = record.stopped_at
+            {
                 note.records = records;
             }
             record.note_log(status.log_note);
         }
+
         let stopped_at = lives.record().stopped_at;
-        let outcomes = &self.shared.outcomes;
-        if let Err(error) = stopped_at.map_or_else(|| outcomes.save(), |at| outcomes.save_last(at)) {
+        let saved = match stopped_at {
+            Some(records) => self.shared.outcomes.save_last(records),
+            None => self.shared.outcomes.save(),
+        };
+        if let Err(error) = saved {
             tracing::warn!(%error, "cannot note the outcomes of the last changes");
         }
         if let Err(error) = lives.save() {
@@ -116,11 +129,11 @@ impl Drop for Threads {
         self.shared.lives.close();
         self.shared.outcomes.close();
         // The watchdog ends last, since it reports a thread that hangs.
-        while let Some((sender, monitor)) = self.monitors.pop() {
+        while let Some(Monitor { sender, thread }) = self.monitors.pop() {
             drop(sender);
             // The scrubber waits for requests too, so it does not wait on its channel.
-            monitor.thread().unpark();
-            let _ = monitor.join();
+            thread.thread().unpark();
+            let _ = thread.join();
         }
     }
 }
@@ -176,9 +189,14 @@ impl Member {
         let opened = super::early_port::answer_during(&config, &tls, &peer_sockets, open)?;
         let DataDir { id: directory_id, log, saved, mut replica, views, commit_progress, .. } = opened;
         replica.set_zone(zone.clone());
-        options.version_cache_bytes.inspect(|bytes| replica.set_version_cache_bytes(*bytes));
-        options.pinned_bytes.inspect(|bytes| views.set_limits(*bytes, options.spare_files));
+        if let Some(bytes) = options.version_cache_bytes {
+            replica.set_version_cache_bytes(bytes);
+        }
+        if let Some(bytes) = options.pinned_bytes {
+            views.set_limits(bytes, options.spare_files);
+        }
         replica.set_replace_after(votes.replace_after);
+
         // The store of an older version may be empty too, if all its entries are still in the log.
         let is_first_start = !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
         let is_new = is_first_start && replica.point().index.0 == 0;
@@ -187,20 +205,25 @@ impl Member {
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
         let mut node_config = node_config(&config, retained_entries_max)?;
-        (node_config.votes, node_config.recovers, node_config.remnant) =
-            (votes, is_recovering, opened.remnant);
+        node_config.votes = votes;
+        node_config.recovers = is_recovering;
+        node_config.remnant = opened.remnant;
         let node = Node::new(node_config, opened.boot);
+
         founding::note_founding(&config, &opened.membership, &saved)?;
         let members = Members::new(&config, opened.membership, &saved, options.learners_max.unwrap_or(1));
         let records = records_of(&log);
         let lives = LivesFile::begin(config.data_dir.join("member"), opened.lives, opened.former_records)?;
-        let (shards, freshness) = (Shards::new(zone), Freshness::new(opened.may_be_behind || is_recovering));
+        let shards = Shards::new(zone);
+        let freshness = Freshness::new(opened.may_be_behind || is_recovering);
         let moving = Moving::new(options.follow, &config);
         let shared = Arc::new(Shared::new(
             views,
-            (metrics, Accounts::new(options.slow_request, options.slow_apply, options.audit_log)),
+            metrics,
+            Accounts::new(options.slow_request, options.slow_apply, options.audit_log),
             members,
-            (shards, moving),
+            shards,
+            moving,
             lives,
             OutcomesFile::new(&config.data_dir.join("member"), replica.outcomes().clone()),
             freshness,
@@ -209,21 +232,20 @@ impl Member {
         if let Some(kerberos) = options.kerberos {
             shared.auth.kerberos.get_or_init(|| kerberos);
         }
+
         shared.store.set_size(replica.usage());
         let reporter = Reporter::new(&replica, &shared);
         shared.recovery.set_recovering(is_recovering);
         shared.update_raft_status(|raft| {
-            (raft.durable_records, raft.committed_at_start) = (records, replica.point().index);
+            raft.durable_records = records;
+            raft.committed_at_start = replica.point().index;
             // A peer that is being forced may ask before the node's first step.
             raft.last = last_entry(&saved);
         });
-        shared.store.publish(replica.revision(), replica.compacted());
-        shared.alarms.publish(&replica);
-        shared.auth.publish(replica.auth(), replica.point().index);
-        shared.members.publish(&replica);
-        shared.moving.publish(&replica);
+        publish_replica(&shared, &replica);
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
+
         let transport =
             Arc::new(start_transport(&config, tls.clone(), &peer_sockets, directory_id, &shared, runtime)?);
         let threads = Threads { shared: Arc::clone(&shared), handles: Vec::new(), monitors: Vec::new() };
@@ -304,7 +326,7 @@ impl Member {
             run(shared, &ended);
             Ok(())
         })?;
-        self.threads.monitors.push((sender, thread));
+        self.threads.monitors.push(Monitor { sender, thread });
         Ok(())
     }
 
@@ -315,7 +337,8 @@ impl Member {
         convert_after: Option<Duration>,
         runtime: &Handle,
     ) {
-        let (failure, shared) = (self.transport.failure(), Arc::clone(&self.shared));
+        let failure = self.transport.failure();
+        let shared = Arc::clone(&self.shared);
         self.spawn_task("watching the transport", failure.map(move |reason| shared.fail(reason)), runtime);
         self.spawn_task("checking the founder", join::watch_founder(self.handle(), tls), runtime);
         self.spawn_task("publishing the member", publish(self.handle(), directory_id), runtime);
@@ -336,8 +359,7 @@ impl Member {
         task: impl Future<Output = ()> + Send + 'static,
         runtime: &Handle,
     ) {
-        let (task, shared) = (task.boxed(), Arc::clone(&self.shared));
-        runtime.spawn(self.essential(name, until_stopped(task, shared)));
+        runtime.spawn(self.essential(name, until_stopped(task.boxed(), Arc::clone(&self.shared))));
     }
 
     /// A handle to this member for its own purposes, which may do everything.
@@ -386,6 +408,15 @@ impl Member {
             }
         }
     }
+}
+
+/// Publishes the state of a replica that was just opened. Later the apply thread does that.
+fn publish_replica(shared: &Shared, replica: &Replica<Engine>) {
+    shared.store.publish(replica.revision(), replica.compacted());
+    shared.alarms.publish(replica);
+    shared.auth.publish(replica.auth(), replica.point().index);
+    shared.members.publish(replica);
+    shared.moving.publish(replica);
 }
 
 /// Starts a thread. If it fails or panics, the member stops.
@@ -452,8 +483,11 @@ fn start_transport(
     let served = asked.clone();
     transport.introduction = Introduction::new(move || asked.introduction().into())
         .with_documents(move |path| served.peer_document(path));
+
     let greeter = Arc::new(Admission::new(Arc::clone(config), Arc::clone(shared)));
-    let (shared, known, admission) = (Arc::clone(shared), Arc::clone(config), Arc::clone(&greeter));
+    let shared = Arc::clone(shared);
+    let known = Arc::clone(config);
+    let admission = Arc::clone(&greeter);
     let deliver = move |delivery| {
         let input = match delivery {
             Delivery::Frame { from, bytes, .. } if admission.receive_progress(from, &bytes) => return,
@@ -467,7 +501,10 @@ fn start_transport(
             },
             Delivery::Up { peer } => CoreInput::Link { peer: NodeId(peer), up: true },
             Delivery::Down { peer } => CoreInput::Link { peer: NodeId(peer), up: false },
-            Delivery::Disowned { peer } => return admission.disowned_by(peer),
+            Delivery::Disowned { peer } => {
+                admission.disowned_by(peer);
+                return;
+            }
             Delivery::Removed { peer } => {
                 let peer = shared.members.state().describe(&known, peer);
                 tracing::warn!(peer, "a peer reports that this member was removed");
@@ -483,7 +520,8 @@ fn start_transport(
 /// A follower stands for election as soon as its link to the leader closes. So a link outlasts a
 /// silence that the longest election timeout permits.
 fn link_timeouts(election: Duration) -> Timeouts {
-    let (usual, least) = (Timeouts::default(), election.saturating_mul(2));
+    let usual = Timeouts::default();
+    let least = election.saturating_mul(2);
     Timeouts { silence: usual.silence.max(least), frame_stall: usual.frame_stall.max(least), ..usual }
 }
 
@@ -495,7 +533,8 @@ fn published_directories(shared: Arc<Shared>) -> Homes {
 /// Confirms the member's state after its start, with each new leader and after a pause, until it
 /// stops.
 async fn confirm_state(handle: MemberHandle) {
-    let (freshness, mut leaders) = (&handle.shared.freshness, handle.shared.leader.subscribe());
+    let freshness = &handle.shared.freshness;
+    let mut leaders = handle.shared.leader.subscribe();
     loop {
         freshness.tick(Instant::now(), freshness::TICK + handle.config.election);
         handle.shared.shards.past_revisions.note(Instant::now(), handle.shared.store.revision());
@@ -560,7 +599,8 @@ mod tests {
     /// The test plays member 2, and asks member 1 for its vote while that member's disk hangs.
     #[test]
     fn a_vote_leaves_only_when_it_is_durable() {
-        let (runtime, data) = (tokio::runtime::Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let data = tempfile::tempdir().unwrap();
         let loopback = || vec![([127, 0, 0, 1], 0).into()];
         let (sender, deliveries) = mpsc::channel();
         let deliver = move |delivery| drop(sender.send(delivery));
@@ -584,7 +624,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let next = || deliveries.recv_timeout(deadline - Instant::now()).expect("a delivery");
         // The member's first message shows that the record of its start is durable.
-        let (mut is_up, mut has_started) = (false, false);
+        let mut is_up = false;
+        let mut has_started = false;
         while !(is_up && has_started) {
             match next() {
                 Delivery::Up { .. } => is_up = true,

@@ -42,7 +42,7 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const LONG_TIMEOUT_FACTOR: u32 = 5;
 /// After this time a part that waits for no disk will never recover.
 const FATAL_AFTER: Duration = Duration::from_secs(60);
-/// The same for applying, where a batch of the largest deletions takes a good part of this.
+/// Applying gets this long, because a batch of the largest deletions takes a good part of it.
 const FATAL_APPLY_AFTER: Duration = Duration::from_secs(600);
 /// The threads that serve sockets are checked less often, because each check wakes them.
 const IO_CHECK_EVERY: u32 = 3;
@@ -115,8 +115,13 @@ impl Part {
     }
 
     fn complaint(&self) -> Option<Complaint> {
-        let stalled = || format!("{} for {} s", self.complaint, self.stalled.as_secs());
-        let text = self.last_trouble.clone().or_else(|| (self.stalled >= self.timeout).then(stalled))?;
+        let text = match &self.last_trouble {
+            Some(trouble) => trouble.clone(),
+            None if self.stalled >= self.timeout => {
+                format!("{} for {} s", self.complaint, self.stalled.as_secs())
+            }
+            None => return None,
+        };
         Some(Complaint { part: self.name, text })
     }
 }
@@ -167,10 +172,12 @@ impl Watchdog {
         let long = timeout * LONG_TIMEOUT_FACTOR;
         let [disk, apply, core, data] = [(); 4].map(|()| Arc::clone(&handle.shared));
         let views = handle.shared.store.views.clone();
-        let (metrics, mut first) = (Arc::clone(&handle.shared.metrics), responses_of(runtime));
+        let metrics = Arc::clone(&handle.shared.metrics);
+        let mut first = responses_of(runtime);
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
         let space = Arc::clone(&handle.shared.store.space);
+
         let parts = Parts(vec![
             // An idle member would notice a read-only file system only at its next write.
             Part::new("disk", "", long, || None).with_trouble(move || space.read_only_complaint()),
@@ -182,8 +189,11 @@ impl Watchdog {
             }),
             Part::new("store", "the store has not flushed its changes to disk", long, move || store.steps())
                 .with_retries(move || {
+                    let trouble = views.trouble()?;
                     // A merge fails at a damaged table until that is repaired.
-                    let trouble = views.trouble().filter(|_| views.damage().is_none())?;
+                    if views.damage().is_some() {
+                        return None;
+                    }
                     Some((format!("the store fails at {}: {}", trouble.doing, trouble.cause), trouble.since))
                 }),
             Part::new("apply", "committed entries have not been applied", long, move || {
@@ -221,6 +231,7 @@ impl Watchdog {
             let seconds = part.complaint().map_or(0, |_| part.stalled.as_secs().max(1));
             metrics.stalled_seconds.get_or_create(&[("part", part.name)]).set(seconds as i64);
         }
+
         let before = metrics.health.complaints();
         metrics.health.report(complaints.clone());
         if let Some(reason) = self.parts.failure() {
@@ -229,9 +240,11 @@ impl Watchdog {
         // The node measures its log itself. A stalled core would get the news when it has
         // recovered.
         let is_unfit = complaints.iter().any(|complaint| ![LOG_PART, CORE_PART].contains(&complaint.part));
-        if std::mem::replace(&mut self.is_unfit, is_unfit) != is_unfit {
+        if self.is_unfit != is_unfit {
+            self.is_unfit = is_unfit;
             shared.core.enqueue([CoreInput::Unfit(is_unfit)]);
         }
+
         // This comes last: a program that embeds the member may write its log to the stalled disk.
         log_changes(&before, &complaints);
         self.check_collector();
@@ -241,7 +254,11 @@ impl Watchdog {
     fn check_lag(&self, elapsed: Duration) {
         let shared = &self.handle.shared;
         let raft = shared.raft_status();
-        let last_of = |leader| Some(shared.recovery.standings().get(&leader)?.0.as_ref()?.last);
+        let last_of = |leader| {
+            let standings = shared.recovery.standings();
+            let standing = standings.get(&leader)?.standing.as_ref()?;
+            Some(standing.last)
+        };
         let of_leader = raft.leader.and_then(last_of);
         shared.lag().observe(elapsed, raft.last.index, of_leader);
     }
@@ -250,9 +267,15 @@ impl Watchdog {
     fn check_collector(&mut self) {
         let trouble = self.handle.shared.store.views.collector_trouble();
         self.handle.shared.metrics.store_collector_failing.set(i64::from(trouble.is_some()));
-        let result = trouble.as_ref().map_or(Ok(()), |it| Err(format!("{}: {}", it.doing, it.cause)));
+        let result = match &trouble {
+            Some(trouble) => Err(format!("{}: {}", trouble.doing, trouble.cause)),
+            None => Ok(()),
+        };
         self.handle.shared.retries.note(Work::Collection, &result, Instant::now());
-        match (std::mem::replace(&mut self.collector_fails, trouble.is_some()), trouble) {
+
+        let failed_before = self.collector_fails;
+        self.collector_fails = trouble.is_some();
+        match (failed_before, trouble) {
             (false, Some(trouble)) => tracing::warn!(
                 "the store cannot move or remove values, and keeps trying: {}: {}",
                 trouble.doing,
@@ -277,7 +300,8 @@ fn log_changes(before: &[Complaint], now: &[Complaint]) {
 
 /// Asks only at every [`IO_CHECK_EVERY`]th check, and repeats the answer in between.
 fn now_and_then(mut steps: impl FnMut() -> Option<u64> + Send) -> impl FnMut() -> Option<u64> + Send {
-    let (mut checks, mut last) = ((0..IO_CHECK_EVERY).cycle(), None);
+    let mut checks = (0..IO_CHECK_EVERY).cycle();
+    let mut last = None;
     move || {
         if checks.next() == Some(0) {
             last = steps();
@@ -296,16 +320,19 @@ fn responses_of(runtime: Handle) -> impl FnMut() -> Option<u64> + Send {
             return Some(seen);
         }
         spawned += 1;
-        let (response, responses) = (spawned, Arc::clone(&responses));
+        let response = spawned;
+        let responses = Arc::clone(&responses);
         runtime.spawn(async move { responses.store(response, Ordering::Relaxed) });
         None
     }
 }
 
-/// The same for runtimes that may end, and then drop their tasks. It counts the rounds in which all
-/// have run their task or dropped it.
+/// As [`responses_of`], for runtimes that may end, and then drop their tasks. It counts the rounds
+/// in which all have run their task or dropped it.
 fn responses_of_all(runtimes: impl Fn() -> Vec<Handle> + Send) -> impl FnMut() -> Option<u64> + Send {
-    let (pending, mut rounds) = (Arc::new(()), 0);
+    // Each task holds a reference until it has run or is dropped.
+    let pending = Arc::new(());
+    let mut rounds = 0;
     move || {
         if Arc::strong_count(&pending) > 1 {
             return Some(rounds);
@@ -382,7 +409,8 @@ mod tests {
 
     #[test]
     fn only_a_cause_that_no_disk_can_be_ends_the_member() {
-        let ((disk, disk_steps), (core, core_steps)) = (part("log"), part("core"));
+        let (disk, disk_steps) = part("log");
+        let (core, core_steps) = part("core");
         let mut parts = Parts(vec![disk, core.fatal_after(9 * SECOND)]);
         *disk_steps.lock().unwrap() = Some(1);
         *core_steps.lock().unwrap() = Some(1);

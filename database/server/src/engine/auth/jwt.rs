@@ -71,6 +71,11 @@ type Curve = &'static [u8];
 const P256: Curve = b"\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
 const P384: Curve = b"\x30\x10\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x22";
 
+const OCTET_STRING_TAG: u8 = 0x04;
+const SEQUENCE_TAG: u8 = 0x30;
+/// The integer 0 in DER.
+const PKCS8_VERSION: &[u8] = b"\x02\x01\x00";
+
 const METHODS: [(&str, Method); 13] = [
     ("HS256", Method::Hmac(hmac::HMAC_SHA256)),
     ("HS384", Method::Hmac(hmac::HMAC_SHA384)),
@@ -139,15 +144,20 @@ impl Jwt {
             method: name.to_owned(),
             problem,
         };
+
         let signer = match &files.private_key {
             Some(path) => Some(Signer::new(method, &read(path)?).map_err(|why| explain(path, why))?),
             None => None,
         };
         // As in etcd, a method with a shared secret ignores `pub-key`.
-        let public = match files.public_key.as_ref().filter(|_| !matches!(method, Method::Hmac(_))) {
-            Some(path) => Some(public_key(&read(path)?).map_err(|why| explain(path, why))?),
-            None => None,
+        let has_shared_secret = matches!(method, Method::Hmac(_));
+        let public = match &files.public_key {
+            Some(path) if !has_shared_secret => {
+                Some(public_key(&read(path)?).map_err(|why| explain(path, why))?)
+            }
+            _ => None,
         };
+
         let own = signer.as_ref().and_then(Signer::public_key);
         let verifier = match (method, &signer, public) {
             (Method::Hmac(_), Some(Signer::Hmac(key)), _) => Verifier::Hmac(key.clone()),
@@ -192,7 +202,10 @@ impl Jwt {
     pub fn verify(&self, token: &[u8]) -> Option<(String, u64)> {
         let (signed, signature) = std::str::from_utf8(token).ok()?.rsplit_once('.')?;
         let (head, claims) = signed.split_once('.')?;
-        let (head, claims, signature) = (parse(head)?, parse(claims)?, decode(signature)?);
+        let head = parse(head)?;
+        let claims = parse(claims)?;
+        let signature = decode(signature)?;
+
         // The key is for one method. A token that names another one is forged.
         if head.get("alg")? != self.method {
             return None;
@@ -205,6 +218,7 @@ impl Jwt {
                 key.verify(signed.as_bytes(), &signature).ok()?;
             }
         }
+
         let seconds = |name: &str| claims.get(name).map(|time| time.as_f64().unwrap_or(f64::NAN));
         let now = now() as f64;
         // As in etcd, an `exp` of 0 is like none. Only the owner of the key can write either.
@@ -234,7 +248,7 @@ impl Signer {
         }
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("{error}"))?;
         let rejected = |error: ring::error::KeyRejected| error.to_string();
-        match (method, &key) {
+        let signer = match (method, &key) {
             (Method::Rsa(scheme, _), key) => {
                 let key = synod_transport::provider().key_provider.load_private_key(key.clone_key());
                 let key = key.map_err(|error| error.to_string())?;
@@ -264,8 +278,8 @@ impl Signer {
                 Ed25519KeyPair::from_pkcs8_maybe_unchecked(key.secret_pkcs8_der()).map(Signer::Ed25519)
             }
             _ => return Err("it is of another kind".to_owned()),
-        }
-        .map_err(rejected)
+        };
+        signer.map_err(rejected)
     }
 
     fn public_key(&self) -> Option<Vec<u8>> {
@@ -319,17 +333,20 @@ fn invalid(error: impl fmt::Display) -> String {
 
 /// Wraps an elliptic curve key as OpenSSL writes it, so that `ring` reads it.
 fn pkcs8(curve: Curve, key: &[u8]) -> Vec<u8> {
-    let element = |tag: u8, parts: &[&[u8]]| {
-        let content = parts.concat();
-        let mut element = match content.len() {
-            length @ ..0x80 => vec![tag, length as u8],
-            length @ ..0x100 => vec![tag, 0x81, length as u8],
-            length => vec![tag, 0x82, (length >> 8) as u8, length as u8],
-        };
-        element.extend_from_slice(&content);
-        element
+    let key = der_element(OCTET_STRING_TAG, &[key]);
+    der_element(SEQUENCE_TAG, &[PKCS8_VERSION, curve, &key])
+}
+
+/// The tag, the length and the joined parts. A long length begins with the number of its bytes.
+fn der_element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+    let content = parts.concat();
+    let mut element = match content.len() {
+        length @ ..0x80 => vec![tag, length as u8],
+        length @ ..0x100 => vec![tag, 0x81, length as u8],
+        length => vec![tag, 0x82, (length >> 8) as u8, length as u8],
     };
-    element(0x30, &[b"\x02\x01\x00", curve, &element(0x04, &[key])])
+    element.extend_from_slice(&content);
+    element
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, JwtError> {

@@ -13,9 +13,12 @@ use synod_kerberos::wire::Name;
 use synod_kerberos::wire::keytab::{self, Entry};
 use synod_kerberos::wire::negotiate::{Accepted, Offer};
 
-/// The first component of the principals whose tickets are taken. A host's key table has others too.
+/// The first component of the principals whose tickets are taken. A host's key table has others
+/// too.
 const SERVICE: &str = "HTTP";
 const KEYTAB_BYTES_MAX: u64 = 1 << 20;
+/// The bits of a file's mode that let every user read or write it.
+const OTHERS_READ_OR_WRITE: u32 = 0o006;
 /// In a pattern it matches one component, and in a user it stands for that component.
 const ANY: &str = "*";
 
@@ -44,8 +47,8 @@ pub enum KerberosError {
 impl Kerberos {
     /// Reads a key table in MIT's format. It is read again for each login.
     ///
-    /// Each rule has the form `PRINCIPAL=USER`, and the first that matches decides. One component of
-    /// the principal may be `*`, which the user may repeat.
+    /// Each rule has the form `PRINCIPAL=USER`, and the first that matches decides. One component
+    /// of the principal may be `*`, which the user may repeat.
     ///
     /// # Errors
     /// When a rule is malformed, or the file is not private or has no key of an `HTTP` service.
@@ -53,7 +56,8 @@ impl Kerberos {
     pub fn load(keytab: &Path, rules: &[String]) -> Result<Kerberos, KerberosError> {
         let rules =
             rules.iter().map(|rule| parse_rule(rule).ok_or_else(|| KerberosError::Rule(rule.clone())));
-        let (rules, entries) = (rules.collect::<Result<Vec<_>, _>>()?, read(keytab)?);
+        let rules = rules.collect::<Result<Vec<_>, _>>()?;
+        let entries = read(keytab)?;
         let realms = Vec::from_iter(BTreeSet::from_iter(entries.iter().map(|entry| entry.name.realm())));
         let realm = (realms.len() == 1).then(|| realms[0].to_owned());
         if realm.is_none() && rules.iter().any(|(pattern, _)| pattern.realm().is_empty()) {
@@ -72,15 +76,17 @@ impl Kerberos {
     /// It reads a file, so it may block.
     pub(crate) fn accept(&self, token: &[u8]) -> Result<(String, Accepted), String> {
         let offer = Offer::decode(token).map_err(|_| "expected a Kerberos ticket, found another token")?;
-        let entries =
-            read(&self.keytab).inspect_err(|error| tracing::warn!("cannot use the key table {error}"));
-        let (service, entries) =
-            (offer.service(), entries.map_err(|_| "this member cannot use its key table")?);
+        let entries = read(&self.keytab).map_err(|error| {
+            tracing::warn!("cannot use the key table {error}");
+            "this member cannot use its key table"
+        })?;
+        let service = offer.service();
         let own = entries.iter().filter(|entry| entry.name == *service);
         let keys: Vec<_> = own.map(|entry| (entry.version, entry.key.clone())).collect();
         if keys.is_empty() {
             return Err(format!("the ticket is for {service}, and this member has no key of that service"));
         }
+
         let system = SystemRandom::new();
         let mut random =
             || u64::from_le_bytes(generate(&system).expect("the system gives random bytes").expose());
@@ -109,30 +115,39 @@ impl Kerberos {
 
 fn read(path: &Path) -> Result<Vec<Entry>, KerberosError> {
     let wrong = |problem: &dyn std::fmt::Display| KerberosError::Keytab(path.to_owned(), problem.to_string());
-    let (file, mut bytes) = (File::open(path).map_err(|error| wrong(&error))?, Vec::new());
-    if file.metadata().map_err(|error| wrong(&error))?.mode() & 0o006 != 0 {
+    let file = File::open(path).map_err(|error| wrong(&error))?;
+    let mode = file.metadata().map_err(|error| wrong(&error))?.mode();
+    if mode & OTHERS_READ_OR_WRITE != 0 {
         return Err(wrong(&"every user could forge tickets with these keys; run chmod o-rw on the file"));
     }
+
+    let mut bytes = Vec::new();
     file.take(KEYTAB_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| wrong(&error))?;
-    let decoded = keytab::decode(&bytes).filter(|_| bytes.len() as u64 <= KEYTAB_BYTES_MAX);
-    let (mut entries, _) = decoded.ok_or_else(|| wrong(&"expected a key table of at most 1 MiB"))?;
+    let mut entries = match keytab::decode(&bytes) {
+        Some((entries, _)) if bytes.len() as u64 <= KEYTAB_BYTES_MAX => entries,
+        _ => return Err(wrong(&"expected a key table of at most 1 MiB")),
+    };
     entries.retain(|entry| entry.name.components()[0] == SERVICE);
-    Some(entries)
-        .filter(|entries| !entries.is_empty())
-        .ok_or_else(|| wrong(&"expected an AES key of HTTP/HOST"))
+    if entries.is_empty() {
+        return Err(wrong(&"expected an AES key of HTTP/HOST"));
+    }
+    Ok(entries)
 }
 
 fn parse_rule(rule: &str) -> Option<(Name, String)> {
     let (pattern, user) = rule.rsplit_once('=')?;
-    let (pattern, user) = (Name::parse(pattern.trim(), "").ok()?, user.trim());
+    let pattern = Name::parse(pattern.trim(), "").ok()?;
+    let user = user.trim();
     let mut wildcards = pattern.components().iter().filter(|part| part.contains(ANY));
     let is_clear = match (wildcards.next(), wildcards.next()) {
         (None, _) => !user.contains(ANY),
         (Some(only), more) => only == ANY && more.is_none(),
     };
-    (is_clear && !user.is_empty() && !pattern.realm().contains(ANY)).then(|| (pattern, user.to_owned()))
+    let is_valid = is_clear && !user.is_empty() && !pattern.realm().contains(ANY);
+    is_valid.then(|| (pattern, user.to_owned()))
 }
 
+/// The user that a rule gives a client, if its pattern matches.
 fn apply((pattern, user): &(Name, String), client: &Name, own_realm: Option<&str>) -> Option<String> {
     let realm = if pattern.realm().is_empty() { own_realm? } else { pattern.realm() };
     let mut pairs = pattern.components().iter().zip(client.components());
@@ -150,9 +165,11 @@ mod tests {
     use super::*;
 
     fn load(realms: &[&str], rules: &[&str]) -> Result<Kerberos, KerberosError> {
-        let (file, mut bytes) = (tempfile::NamedTempFile::new().unwrap(), keytab::MAGIC.to_vec());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut bytes = keytab::MAGIC.to_vec();
         for realm in realms {
-            let (name, key) = (Name::parse("HTTP/db", realm).unwrap(), Key::new(17, &[7; 16]).unwrap());
+            let name = Name::parse("HTTP/db", realm).unwrap();
+            let key = Key::new(17, &[7; 16]).unwrap();
             Entry::new(name, 1, key).encode(std::time::Duration::ZERO, &mut bytes);
         }
         std::fs::write(file.path(), bytes).unwrap();

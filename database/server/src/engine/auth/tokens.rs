@@ -25,10 +25,15 @@ const TOKENS_MAX: usize = 100_000;
 pub struct Tokens(Mutex<Table>);
 
 struct Table {
-    /// The logins by token, with the time of the last use.
-    logins: HashMap<Bytes, (Login, Instant)>,
+    /// The logins by token.
+    logins: HashMap<Bytes, UsedLogin>,
     ttl: Duration,
     swept: Instant,
+}
+
+struct UsedLogin {
+    login: Login,
+    last_used: Instant,
 }
 
 impl Default for Tokens {
@@ -61,25 +66,25 @@ impl Table {
     fn add(&mut self, login: Login, now: Instant) {
         let ttl = self.ttl;
         if now.duration_since(self.swept) > ttl || self.logins.len() >= TOKENS_MAX {
-            self.logins.retain(|_, (_, used)| now.duration_since(*used) <= ttl);
+            self.logins.retain(|_, known| now.duration_since(known.last_used) <= ttl);
             self.swept = now;
         }
         if self.logins.len() >= TOKENS_MAX {
-            let oldest = self.logins.iter().min_by_key(|(_, (_, used))| *used);
+            let oldest = self.logins.iter().min_by_key(|(_, known)| known.last_used);
             if let Some(oldest) = oldest.map(|(token, _)| token.clone()) {
                 self.logins.remove(&oldest);
             }
         }
-        self.logins.insert(login.token.clone(), (login, now));
+        self.logins.insert(login.token.clone(), UsedLogin { login, last_used: now });
     }
 
     fn find(&mut self, token: &Bytes, now: Instant) -> Option<Login> {
-        let (login, used) = self.logins.get_mut(token)?;
-        if now.duration_since(*used) > self.ttl {
+        let UsedLogin { login, last_used } = self.logins.get_mut(token)?;
+        if now.duration_since(*last_used) > self.ttl {
             self.logins.remove(token);
             return None;
         }
-        *used = now;
+        *last_used = now;
         Some(login.clone())
     }
 }
@@ -139,12 +144,14 @@ mod tests {
     // Guarantee (users): A random token for a Kerberos ticket ends with the ticket.
     #[test]
     fn the_token_for_a_ticket_dies_at_its_end() {
-        let (tokens, now) = (Tokens::default(), SystemTime::UNIX_EPOCH.elapsed().unwrap());
+        let tokens = Tokens::default();
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let [ended, valid] = [now, now * 2].map(|end| random_until(end).unwrap());
         for token in [&ended, &valid] {
             tokens.add(login(token), Instant::now());
         }
-        let (letters, end) = (&ended[..TOKEN_LETTERS], &valid[TOKEN_LETTERS..]);
+        let letters = &ended[..TOKEN_LETTERS];
+        let end = &valid[TOKEN_LETTERS..];
         let found =
             [&valid, &ended, letters, &format!("{letters}{end}")].map(|it| tokens.find(&login(it).token));
         assert_eq!(found, [Some(login(&valid)), None, None, None]);
@@ -163,7 +170,8 @@ mod tests {
 
     #[test]
     fn random_tokens_are_letters_and_differ() {
-        let (one, other) = (random().unwrap(), random().unwrap());
+        let one = random().unwrap();
+        let other = random().unwrap();
         assert_ne!(one, other);
         assert!(one.len() == TOKEN_LETTERS && one.bytes().all(|letter| LETTERS.contains(&letter)), "{one}");
     }

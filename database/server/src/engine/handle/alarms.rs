@@ -8,6 +8,7 @@ use synod_storage::mvcc::Operation;
 use tokio::sync::oneshot;
 
 use super::MemberHandle;
+use crate::engine::state::alarms::Refusal;
 use crate::member_api::{Consistency, RequestError};
 
 impl MemberHandle {
@@ -31,8 +32,8 @@ impl MemberHandle {
             Verdict::Accept => return Ok(()),
             Verdict::Corrupt => return Err(RequestError::Corrupt),
             Verdict::Full => {
-                let (client, raised) = oneshot::channel();
-                alarms.refusals.send_modify(|refusals| refusals.push((usage, client)));
+                let (hold, raised) = oneshot::channel();
+                alarms.refusals.send_modify(|refusals| refusals.push(Refusal { usage, hold }));
                 tokio::select! {
                     _ = raised => {}
                     () = self.stopped() => {}

@@ -14,6 +14,7 @@ use crate::engine::state::freshness::BEHIND;
 use crate::member_api::{Consistency, Credentials, Need, Negotiated, RequestError, TICKET_REFUSED};
 
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
+/// How long, and how often, a login with a ticket waits for a peer to report its level.
 const LEVEL_WAIT: std::time::Duration = std::time::Duration::from_millis(250);
 const LEVEL_WAITS_MAX: u32 = 6;
 
@@ -161,11 +162,13 @@ impl MemberHandle {
         if user.no_password {
             return Err(AuthError::NoPassword.into());
         }
+
         let hash = user.password.clone();
         let is_right = self.shared.auth.passwords.check(password, hash).await?;
         if !is_right {
             return Err(AuthError::WrongPassword.into());
         }
+
         let checked = state.version().revision;
         if let Some(jwt) = &self.auth.jwt {
             return jwt.sign(&name, checked).map_err(|error| RequestError::Refused(error.to_string()));
@@ -184,6 +187,7 @@ impl MemberHandle {
         if !version.enabled {
             return Err(AuthError::NotEnabled.into());
         }
+
         let kerberos = self.shared.auth.kerberos.get().cloned();
         let kerberos = kerberos.ok_or_else(|| refused("this member has no --kerberos-keytab"))?;
         let offer = offer.split_once(' ').and_then(|(_, token)| BASE64_STANDARD.decode(token.trim()).ok());
@@ -191,12 +195,14 @@ impl MemberHandle {
         let accepted = tokio::task::spawn_blocking(move || kerberos.accept(&offer)).await;
         let accepted = accepted.map_err(|error| RequestError::Internal(error.to_string()))?;
         let (user, accepted) = accepted.map_err(|reason| refused(&reason))?;
+
         let token = match &self.auth.jwt {
             Some(jwt) => jwt
                 .sign_until(&user, version.revision, accepted.end)
                 .map_err(|error| RequestError::Refused(error.to_string()))?,
             None => tokens::random_until(accepted.end)?,
         };
+        // A JWT is verified by its signature, so the other members need only a simple token.
         let shared = self.auth.jwt.is_none().then(|| token.clone().into());
         let client = accepted.client.to_string();
         let login = TicketLogin::new(
@@ -222,6 +228,7 @@ impl MemberHandle {
             RequestError::Auth(error @ AuthError::Replay) => refused(&error.to_string()),
             error => error,
         })?;
+
         let reply = format!("{} {}", Negotiated::SCHEME, BASE64_STANDARD.encode(accepted.reply));
         Ok(Negotiated { user, token, reply: reply.trim_end().to_owned() })
     }

@@ -9,6 +9,7 @@ use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 use synod_database::change::Change;
 use synod_database::node::Command;
 use synod_database::times::{self, Mark, Setback};
+use synod_datadir::StoreView;
 use synod_storage::mvcc::StoreError;
 
 use super::MemberHandle;
@@ -35,9 +36,12 @@ impl BackupApi for MemberHandle {
             } else if let Some(setback) = times::doubt(&*view, asked.millis, now.millis)? {
                 return Err(RequestError::Refused(setback.to_string()));
             }
-            let [early, late, now] = [early, late.first().copied(), Some(now)]
-                .map(|mark| mark.map(|Mark { millis, revision }| pb::Mark { millis, revision }));
-            Ok(TimeResponse { early, late, now })
+            let to_proto = |Mark { millis, revision }| pb::Mark { millis, revision };
+            Ok(TimeResponse {
+                early: early.map(to_proto),
+                late: late.first().copied().map(to_proto),
+                now: Some(to_proto(now)),
+            })
         }
         .boxed()
     }
@@ -46,40 +50,22 @@ impl BackupApi for MemberHandle {
         async move {
             self.shared.alarms.check_read()?;
             let permit = self.shared.backups.take_permit().ok_or(RequestError::TooManyRequests)?;
-            let (view, handle) = (self.view(Consistency::Linearizable).await?, self.clone());
+            let view = self.view(Consistency::Linearizable).await?;
             self.check_copy(&view)?;
             let millis = unix_millis();
+
             // With shards, each read of compacted history would keep it for longer.
-            if let Some(after) = wanted.after.filter(|after| after.saturating_add(1) < view.compacted())
-                && !Record::all(&*view)?.iter().any(|it| it.holds_history && it.saved <= after)
+            if let Some(after) = wanted.after
+                && after.saturating_add(1) < view.compacted()
+                && !Record::all(&*view)?.iter().any(|record| record.holds_history && record.saved <= after)
             {
                 return Err(StoreError::Compacted { requested: after, compacted: view.compacted() }.into());
             }
+
+            let handle = self.clone();
             let read = move || {
-                let (mut frame, _permit) = (Frame::begin(&*view, &wanted, millis)?, permit);
-                let shared = Arc::clone(&handle.shared);
-                let compacted = StoreError::Compacted { requested: frame.after, compacted: view.revision() };
-                // Changes that no member has any more would stop the backup for good. So it gets a
-                // gap, and continues with a new snapshot.
-                let as_gap = |error| {
-                    let report = shared.damage.report();
-                    let is_lost = report.is_unrepaired && report.is_last_copy;
-                    match error {
-                        RequestError::Store(error) if error.is_damage() && is_lost => {
-                            compacted.clone().into()
-                        }
-                        error => error,
-                    }
-                };
-                let (mut pages, mut bytes) = (Pages::of_changes(handle, &view, frame.after)?, 0);
-                while let Some((encoded, page)) = pages.fetch().map_err(as_gap)? {
-                    bytes += encoded.len();
-                    frame.add(&*view, encoded, &page)?;
-                    if bytes >= FRAME_BYTES {
-                        frame.until = pages.end_soon(&page);
-                    }
-                }
-                Ok(frame)
+                let _permit = permit;
+                read_frame(handle, &view, &wanted, millis)
             };
             // A thread of a lower priority would fall behind on a busy machine.
             let read = tokio::task::spawn_blocking(read).await;
@@ -97,7 +83,9 @@ impl BackupApi for MemberHandle {
                 record.holds_history = self.shared.may_hold_history(record);
             }
             match change {
-                Some(change) => drop(self.command(Command::Propose(Change::Backup(change.into()))).await?),
+                Some(change) => {
+                    self.command(Command::Propose(Change::Backup(change.into()))).await?;
+                }
                 None => self.wait_for(Consistency::Linearizable).await?,
             }
             Ok(self.shared.review_backups()?)
@@ -114,4 +102,38 @@ impl BackupApi for MemberHandle {
     fn writers(&self) -> Vec<pb::Writer> {
         self.shared.review_writers()
     }
+}
+
+/// Reads the changes that a backup wants, up to the view's revision or to about [`FRAME_BYTES`].
+/// It blocks.
+fn read_frame(
+    handle: MemberHandle,
+    view: &StoreView,
+    wanted: &Wanted,
+    millis: u64,
+) -> Result<Frame, RequestError> {
+    let mut frame = Frame::begin(view, wanted, millis)?;
+    let shared = Arc::clone(&handle.shared);
+    let compacted = StoreError::Compacted { requested: frame.after, compacted: view.revision() };
+    // Changes that no member has any more would stop the backup for good. So it gets a gap, and
+    // continues with a new snapshot.
+    let as_gap = |error| {
+        let report = shared.damage.report();
+        let is_lost = report.is_unrepaired && report.is_last_copy;
+        match error {
+            RequestError::Store(error) if error.is_damage() && is_lost => compacted.clone().into(),
+            error => error,
+        }
+    };
+
+    let mut pages = Pages::of_changes(handle, view, frame.after)?;
+    let mut bytes = 0;
+    while let Some((encoded, page)) = pages.fetch().map_err(as_gap)? {
+        bytes += encoded.len();
+        frame.add(view, encoded, &page)?;
+        if bytes >= FRAME_BYTES {
+            frame.until = pages.end_soon(&page);
+        }
+    }
+    Ok(frame)
 }

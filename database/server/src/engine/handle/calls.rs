@@ -58,9 +58,15 @@ enum Progress {
 impl<S: Deref<Target = Shared>> Call<S> {
     /// A request of the member itself, which is not followed.
     pub fn ignored(shared: S) -> Self {
-        let progress = Progress::Change(None);
-        let (request, key) = (RequestType::Range, Bytes::new());
-        Call { shared, request, key, began: None, progress, recorded: None, account: None }
+        Call {
+            shared,
+            request: RequestType::Range,
+            key: Bytes::new(),
+            began: None,
+            progress: Progress::Change(None),
+            recorded: None,
+            account: None,
+        }
     }
 
     /// Names the client, for the log.
@@ -79,7 +85,8 @@ impl<S: Deref<Target = Shared>> Call<S> {
             Operation::LeaseRevoke { .. } => (RequestType::LeaseRevoke, Bytes::new()),
         };
         let recorded = shared.recorder.request(kind(request), &|words| words.operation(operation));
-        let (began, progress) = (Some(Instant::now()), Progress::Change(None));
+        let began = Some(Instant::now());
+        let progress = Progress::Change(None);
         Call { shared, request, key, began, progress, recorded, account: None }
     }
 
@@ -101,7 +108,9 @@ impl<S: Deref<Target = Shared>> Call<S> {
 
     fn begin_read(&mut self, request: RequestType, key: Bytes, consistency: Consistency) {
         let began = Instant::now();
-        (self.request, self.key, self.began) = (request, key, Some(began));
+        self.request = request;
+        self.key = key;
+        self.began = Some(began);
         self.progress = match consistency {
             Consistency::Linearizable => Progress::Confirming,
             Consistency::Serializable => Progress::Reading { since: began },
@@ -146,26 +155,13 @@ impl<S: Deref<Target = Shared>> Call<S> {
         }
     }
 
-    /// Adds a page of a range to `keys`. The last page ends the request.
-    pub fn count_page(
-        &mut self,
-        keys: &mut u64,
-        revision: Revision,
-        request: &RangeRequest,
-        page: Result<&RangePage, &RequestError>,
-    ) {
-        *keys += page.map_or(0, |page| page.kvs.len() as u64);
-        if !page.is_ok_and(|page| page.next.is_some()) {
-            self.end_read(page.map(|_| (revision, (!request.count_only).then_some(*keys))));
-        }
-    }
-
     fn end(&mut self, outcome: &'static str, keys: Option<u64>, text: &dyn Fn() -> String) {
         if let Some(id) = self.recorded.take() {
             self.shared.recorder.answer(id, outcome, text());
         }
         let Some(began) = self.began.take() else { return };
-        let (ended, durations) = (Instant::now(), &self.shared.metrics.request_durations);
+        let ended = Instant::now();
+        let durations = &self.shared.metrics.request_durations;
         durations.observe(self.request, outcome == ANSWERED, ended - began);
         if let (RequestType::Range, Progress::Reading { since }) = (self.request, self.progress) {
             durations.observe_range(outcome == ANSWERED, ended - since);
@@ -173,7 +169,8 @@ impl<S: Deref<Target = Shared>> Call<S> {
         if let Some(account) = &self.account
             && let Some(skipped) = account.admit_slow(ended - began, ended)
         {
-            self.as_slow(began, ended, outcome, keys).log(account.client(), &text(), skipped);
+            let (user, address) = account.client();
+            self.as_slow(began, ended, outcome, keys).log(user, address, &text(), skipped);
         }
         if self.shared.inspection.slow.admits(ended - began, ended) {
             self.shared.inspection.slow.add(self.as_slow(began, ended, outcome, keys));
@@ -194,11 +191,14 @@ impl<S: Deref<Target = Shared>> Call<S> {
             Progress::Confirming => inspection.timeline.of_read(began, ended),
             Progress::Reading { since } => {
                 let mut stages = inspection.timeline.of_read(began, since);
-                stages.extend((ended > since).then_some((Stage::Read, ended - since)));
+                if ended > since {
+                    stages.push((Stage::Read, ended - since));
+                }
                 stages
             }
         };
-        let (kind, key) = (kind(self.request), shorten(&self.key, KEY_CHARACTERS_MAX));
+        let kind = kind(self.request);
+        let key = shorten(&self.key, KEY_CHARACTERS_MAX);
         SlowRequest { kind, key, ended, took: ended - began, outcome, keys, stages }
     }
 }
@@ -207,6 +207,38 @@ impl<S: Deref<Target = Shared>> Drop for Call<S> {
     fn drop(&mut self) {
         if self.began.is_some() || self.recorded.is_some() {
             self.end("abandoned", None, &String::new);
+        }
+    }
+}
+
+/// The request for a range that is read in pages.
+pub struct PagedCall {
+    call: Call<Arc<Shared>>,
+    /// The keys of the pages so far.
+    keys: u64,
+}
+
+impl PagedCall {
+    pub fn new(call: Call<Arc<Shared>>) -> PagedCall {
+        PagedCall { call, keys: 0 }
+    }
+
+    /// Counts the keys of a page. An error or the last page ends the request.
+    pub fn count_page(
+        &mut self,
+        revision: Revision,
+        request: &RangeRequest,
+        page: Result<&RangePage, &RequestError>,
+    ) {
+        match page {
+            Ok(page) => {
+                self.keys += page.kvs.len() as u64;
+                if page.next.is_none() {
+                    let keys = if request.count_only { None } else { Some(self.keys) };
+                    self.call.end_read(Ok((revision, keys)));
+                }
+            }
+            Err(error) => self.call.end_read(Err(error)),
         }
     }
 }
@@ -225,13 +257,16 @@ fn kind(request: RequestType) -> &'static str {
 }
 
 fn first_key(txn: &TxnRequest) -> Bytes {
-    let of_operation = || match txn.success.iter().chain(&txn.failure).next()? {
-        RequestOp::Range(range) => Some(range.range.key.clone()),
-        RequestOp::Put(put) => Some(put.key.clone()),
-        RequestOp::Delete(delete) => Some(delete.range.key.clone()),
-        RequestOp::Txn(txn) => Some(first_key(txn)),
-    };
-    txn.compare.first().map(|compare| compare.range.key.clone()).or_else(of_operation).unwrap_or_default()
+    if let Some(compare) = txn.compare.first() {
+        return compare.range.key.clone();
+    }
+    match txn.success.iter().chain(&txn.failure).next() {
+        Some(RequestOp::Range(range)) => range.range.key.clone(),
+        Some(RequestOp::Put(put)) => put.key.clone(),
+        Some(RequestOp::Delete(delete)) => delete.range.key.clone(),
+        Some(RequestOp::Txn(txn)) => first_key(txn),
+        None => Bytes::new(),
+    }
 }
 
 /// A view for a range that is read in pieces. The request ends when all keys were read once, so a
@@ -239,13 +274,12 @@ fn first_key(txn: &TxnRequest) -> Bytes {
 pub struct MeasuredRange {
     view: Arc<StoreView>,
     shared: Arc<Shared>,
-    /// The request, and the keys that were read so far.
-    call: Mutex<(Call<Arc<Shared>>, u64)>,
+    call: Mutex<PagedCall>,
 }
 
 impl MeasuredRange {
     pub fn new(view: Arc<StoreView>, call: Call<Arc<Shared>>, shared: Arc<Shared>) -> MeasuredRange {
-        MeasuredRange { view, shared, call: Mutex::new((call, 0)) }
+        MeasuredRange { view, shared, call: Mutex::new(PagedCall::new(call)) }
     }
 
     /// Reads the view. After damage it reads the same revision in a view that has the repair.
@@ -254,7 +288,8 @@ impl MeasuredRange {
         request: &RangeRequest,
         read: impl Fn(&StoreView, &RangeRequest) -> Result<T, StoreError>,
     ) -> Result<T, RequestError> {
-        let (mut result, mut wait) = (read(&self.view, request).map_err(Into::into), RepairWait::default());
+        let mut result = read(&self.view, request).map_err(Into::into);
+        let mut wait = RepairWait::default();
         while wait.repeats(&self.shared, result.as_ref().err()).await {
             let revision = if request.revision > 0 { request.revision } else { self.view.revision() };
             let held = self.shared.held_view()?;
@@ -300,8 +335,8 @@ impl RangeView for MeasuredRange {
     ) -> BoxFuture<'f, Result<RangePage, RequestError>> {
         Box::pin(async move {
             let page = self.read(request, |view, request| view.range_page(request, cursor, bytes_max)).await;
-            let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
-            call.count_page(keys, self.revision(), request, page.as_ref());
+            let mut call = self.call.lock().unwrap_or_else(PoisonError::into_inner);
+            call.count_page(self.revision(), request, page.as_ref());
             page
         })
     }

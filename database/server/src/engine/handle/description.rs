@@ -11,18 +11,24 @@ use serde_json::{Value, json};
 
 use super::MemberHandle;
 use crate::engine::background;
-use crate::engine::inspect::{hex, millis, role_name};
+use crate::engine::inspect::{KeyCount, hex, millis, role_name};
 use crate::engine::state::inputs::CoreInput;
 use crate::member_api::MemberApi as _;
 use crate::version::VERSION;
 
 impl MemberHandle {
     pub(crate) async fn describe_member(&self) -> String {
-        let (shared, inspection) = (&self.shared, &self.shared.inspection);
+        let shared = &self.shared;
+        let inspection = &shared.inspection;
         // The input is only queued: this thread must not run a step, which may hang.
-        let log = inspection.log.ask(|| _ = shared.core.enqueue([CoreInput::Inspect]));
+        let log = inspection.log.ask(|| {
+            shared.core.enqueue([CoreInput::Inspect]);
+        });
         let (log, keys) = tokio::join!(log, self.keys_or_last_count());
-        let (raft, metrics, now) = (shared.raft_status(), &shared.metrics, Instant::now());
+
+        let raft = shared.raft_status();
+        let metrics = &shared.metrics;
+        let now = Instant::now();
         let names = self.names();
         let name = |id: u64| {
             let known = names.iter().find(|(known, _)| *known == id);
@@ -79,9 +85,10 @@ impl MemberHandle {
 
     /// `None` while the keyspace is whole.
     fn count_shards(&self) -> Option<Value> {
-        let (map, metrics) = (&self.shared.shards.state().map, &self.shared.metrics);
-        let replicas = |state| metrics.shard_replicas.get_or_create(&[("state", state)]).get();
-        let (held, copying) = (replicas("held"), replicas("copying"));
+        let map = &self.shared.shards.state().map;
+        let replicas = |state| self.shared.metrics.shard_replicas.get_or_create(&[("state", state)]).get();
+        let held = replicas("held");
+        let copying = replicas("copying");
         map.is_divided().then(|| json!({ "all": map.shards.len(), "held": held, "copying": copying }))
     }
 
@@ -90,17 +97,21 @@ impl MemberHandle {
         let measured = self.links();
         let links = links.into_iter().map(|(id, link)| {
             let measured = measured.iter().find(|measured| measured.peer == id);
+            let sync_seconds = measured.and_then(|measured| measured.sync_seconds);
+            let offset_seconds = measured.and_then(|measured| measured.clock_offset_seconds);
+            let round_trip = if link.up { link.round_trip } else { None };
+            let error = if link.up { None } else { link.last_error };
             json!({
                 "id": hex(id),
                 "name": name(id),
                 "up": link.up,
-                "round_trip_ms": link.round_trip.filter(|_| link.up).map(millis),
+                "round_trip_ms": round_trip.map(millis),
                 "heard_ms": link.since_pong.map(millis),
-                "phi": measured.and_then(|it| it.phi),
-                "sync_ms": measured.and_then(|it| it.sync_seconds).map(|seconds| seconds * 1e3),
-                "clock_offset_ms": measured.and_then(|it| it.clock_offset_seconds).map(|seconds| seconds * 1e3),
+                "phi": measured.and_then(|measured| measured.phi),
+                "sync_ms": sync_seconds.map(|seconds| seconds * 1e3),
+                "clock_offset_ms": offset_seconds.map(|seconds| seconds * 1e3),
                 "via": link.via.map(name),
-                "error": link.last_error.filter(|_| !link.up),
+                "error": error,
             })
         });
         links.collect()
@@ -110,7 +121,7 @@ impl MemberHandle {
     /// come and go without one.
     async fn keys_or_last_count(&self) -> Option<i64> {
         let question = &self.shared.inspection.keys;
-        if let Some((keys, revision)) = question.last().flatten()
+        if let Some(KeyCount { keys, revision }) = question.last().flatten()
             && revision == self.shared.store.revision()
             && !self.shared.shards.state().map.is_divided()
         {
@@ -118,11 +129,18 @@ impl MemberHandle {
         }
         let shared = Arc::clone(&self.shared);
         let count = move || {
-            let count = || shared.held_view().and_then(|held| Ok((held.count_keys()?, held.view.revision())));
+            let count = || {
+                let held = shared.held_view().ok()?;
+                let keys = held.count_keys().ok()?;
+                Some(KeyCount { keys, revision: held.view.revision() })
+            };
             // Without an answer the question would stay open for good.
-            shared.inspection.keys.answer(background::catch_panic(count).ok().and_then(Result::ok));
+            shared.inspection.keys.answer(background::catch_panic(count).ok().flatten());
         };
-        let counted = question.ask(|| drop(tokio::task::spawn_blocking(count))).await;
-        counted.flatten().map(|(keys, _)| keys)
+        let begin_count = || {
+            tokio::task::spawn_blocking(count);
+        };
+        let counted = question.ask(begin_count).await;
+        counted.flatten().map(|count| count.keys)
     }
 }

@@ -20,7 +20,7 @@ use synod_storage::mvcc::{
 };
 use tokio::sync::oneshot;
 
-use super::calls::Call;
+use super::calls::{Call, PagedCall};
 use super::{MemberHandle, unexpected_reply};
 use crate::engine::state::Shared;
 use crate::engine::state::clients::Waiter;
@@ -78,8 +78,11 @@ impl MemberHandle {
         lease: LeaseId,
         access: Option<Access>,
     ) -> Result<Vec<Bytes>, RequestError> {
-        let job = |id| match access.map(|it| it != Access::Read) {
-            Some(writes) => Job::DoubtfulLeaseKeys { id, lease, caller: self.caller.clone(), writes },
+        let job = |id| match access {
+            Some(access) => {
+                let writes = access != Access::Read;
+                Job::DoubtfulLeaseKeys { id, lease, caller: self.caller.clone(), writes }
+            }
             None => Job::Read { id, query: Query::LeaseKeys(lease), consistency: Consistency::Linearizable },
         };
         let read = self.read_at_replica(job).await?;
@@ -120,10 +123,11 @@ impl MemberHandle {
         if shared.clients.waiting() >= WAITING_CLIENTS_MAX {
             return Err(RequestError::TooManyRequests);
         }
-        let (id, (waiter, response)) = (shared.next_own_id(), oneshot::channel());
+        let id = shared.next_own_id();
+        let (waiter, response) = oneshot::channel();
         let job = job(id);
         let is_large = !apply::is_quick(std::slice::from_ref(&job), false);
-        let _large = is_large.then(|| LargeRead::new(&shared.shards.large_reads));
+        let _large = if is_large { Some(LargeRead::new(&shared.shards.large_reads)) } else { None };
         shared.clients.register([(id, Waiter::Once(waiter))]);
         // Only the core gives jobs to the replica, so that it never finds a slow one in the queue.
         if let Some(input) = shared.batcher.add(CoreInput::Work(job))
@@ -142,8 +146,7 @@ pub struct GatheredRange {
     handle: MemberHandle,
     revision: Revision,
     consistency: Consistency,
-    /// The request, and the keys that were read so far.
-    call: Mutex<(Call<Arc<Shared>>, u64)>,
+    call: Mutex<PagedCall>,
 }
 
 impl GatheredRange {
@@ -160,7 +163,7 @@ impl GatheredRange {
             let read = handle.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
             revision = revision.min(read.revision);
         }
-        Ok(GatheredRange { handle, revision, consistency, call: Mutex::new((call, 0)) })
+        Ok(GatheredRange { handle, revision, consistency, call: Mutex::new(PagedCall::new(call)) })
     }
 
     /// Reads at this range's revision, unless the request names an older one.
@@ -169,7 +172,8 @@ impl GatheredRange {
         request: RangeRequest,
         job: impl FnOnce(RequestId, RangeRequest) -> Job,
     ) -> Result<RangeResponse, RequestError> {
-        let (requested, current) = (request.revision, self.revision);
+        let requested = request.revision;
+        let current = self.revision;
         if requested > current {
             return Err(StoreError::FutureRevision { requested, current }.into());
         }
@@ -226,8 +230,8 @@ impl RangeView for GatheredRange {
                 Some(rest) => self.read(rest, job).await.map(|found| cursor.page(request, found)),
                 None => Ok(RangePage { kvs: Vec::new(), next: None }),
             };
-            let (call, keys) = &mut *self.call.lock().unwrap_or_else(PoisonError::into_inner);
-            call.count_page(keys, self.revision, request, page.as_ref());
+            let mut call = self.call.lock().unwrap_or_else(PoisonError::into_inner);
+            call.count_page(self.revision, request, page.as_ref());
             page
         })
     }

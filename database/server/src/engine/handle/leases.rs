@@ -45,8 +45,11 @@ impl MemberHandle {
         } else {
             Vec::new()
         };
-        let (remaining, granted) = (time.remaining.as_secs() as i64, time.granted.as_secs() as i64);
-        Ok(Some(LeaseTimeToLive { remaining_seconds: remaining, granted_seconds: granted, keys }))
+        Ok(Some(LeaseTimeToLive {
+            remaining_seconds: time.remaining.as_secs() as i64,
+            granted_seconds: time.granted.as_secs() as i64,
+            keys,
+        }))
     }
 
     async fn lease(&self, command: Command) -> Result<Option<LeaseTime>, RequestError> {
@@ -103,7 +106,7 @@ impl MemberHandle {
     /// Fails unless the caller has this access to the keys of a lease in all shards.
     async fn permit_lease(&self, id: LeaseId, access: Access) -> Result<(), RequestError> {
         let has_copy = !self.shared.moving.is_active() || self.wait_for_source().await?;
-        let (held, writes) = (self.shared.held_view()?, access != Access::Read);
+        let held = self.shared.held_view()?;
         let keys = if !has_copy {
             self.lease_keys_in_move(id).await
         } else if held.holds_span(&Span::ALL) {
@@ -114,22 +117,30 @@ impl MemberHandle {
             self.gather_lease_keys(id, Some(access)).await
         };
         let keys = none_if_ended(keys)?;
-        self.permit_now(|it| if writes { it.write_keys(&keys) } else { it.read_keys(&keys) })
+        self.permit_now(|rights| match access {
+            Access::Read => rights.read_keys(&keys),
+            _ => rights.write_keys(&keys),
+        })
     }
 
-    /// The same for the keys in a view. It reads only one key for each range of the permissions.
+    /// Fails unless the caller has this access to the keys of a lease in a view. It reads only one
+    /// key for each range of the permissions.
     async fn permit_own_keys(
         &self,
         view: Arc<StoreView>,
         id: LeaseId,
         access: Access,
     ) -> Result<(), RequestError> {
-        let (users, caller) = (self.shared.auth.state_of(&view)?, self.caller.clone());
-        let denied = read_view(view, true, move |view| {
+        let users = self.shared.auth.state_of(&view)?;
+        let caller = self.caller.clone();
+        let search = read_view(view, true, move |view| {
             let seek = |from: &[u8]| view.first_lease_key(id, from);
             Ok(users.rights(&caller).map(|rights| rights.first_denied(access, seek)))
         });
-        denied.await?.response??.map_or(Ok(()), |_| Err(AuthError::Denied.into()))
+        // The caller may have no rights at all, and the search may fail in the store.
+        let searched = search.await?.response?;
+        let first_denied = searched?;
+        if first_denied.is_some() { Err(AuthError::Denied.into()) } else { Ok(()) }
     }
 
     /// The keys of a lease in all shards, whoever asks.

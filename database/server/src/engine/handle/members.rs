@@ -34,6 +34,7 @@ impl MemberHandle {
         // the caller is checked here as well, with the present users.
         self.wait_for(Consistency::Linearizable).await?;
         self.shared.auth.state().rights(&self.caller)?.all()?;
+
         let me = NodeId(self.config.member_id);
         let adds_second_voter = self.adds_second_voter(&action);
         if adds_second_voter {
@@ -73,8 +74,8 @@ impl MemberHandle {
     /// Fails if the only member is damaged. It sends no snapshot, so a new voter would never catch
     /// up, and no change could be committed any more.
     fn check_source(&self) -> Result<(), RequestError> {
-        let (damage, members) =
-            (self.shared.damage.report().damage, self.shared.members.state().all(&self.config));
+        let damage = self.shared.damage.report().damage;
+        let members = self.shared.members.state().all(&self.config);
         if damage.is_none() || members.len() > 1 {
             return Ok(());
         }
@@ -95,9 +96,9 @@ impl MemberHandle {
         loop {
             let links = self.transport.upgrade().ok_or(RequestError::Stopped)?.counts().peers;
             let voters = self.shared.members.state().voters(&self.config);
-            let voters = voters.iter().map(|id| id.0);
-            let is_up = |id: &u64| *id == self.config.member_id || links.get(id).is_some_and(|link| link.up);
-            if voters.clone().filter(is_up).count() > voters.count() / 2 {
+            let is_up = |id: u64| id == self.config.member_id || links.get(&id).is_some_and(|link| link.up);
+            let reached = voters.iter().filter(|voter| is_up(voter.0)).count();
+            if reached > voters.len() / 2 {
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -113,6 +114,7 @@ impl MemberHandle {
         if learners_max == 0 && matches!(&action, MembershipAction::Add(_, member) if member.is_learner) {
             return Err(MembershipRefusal::TooManyLearners.into());
         }
+
         // A member that is added may be needed for the majority before it is started.
         let waits = !matches!(action, MembershipAction::Add(..));
         let has_list = self.shared.members.state().list.is_some();
@@ -131,6 +133,7 @@ impl MemberHandle {
             Reply::Membership(changed) => changed?,
             _ => return Err(unexpected_reply()),
         }
+
         if waits {
             let mut changes = self.shared.members.state.subscribe();
             let settled = changes.wait_for(|state| state.is_settled());
@@ -148,7 +151,8 @@ impl MemberHandle {
 
     /// Updates the metrics that have a series for each member or alarm.
     pub(super) fn measure_members(&self, metrics: &Metrics) {
-        let (state, hex) = (self.shared.members.state(), |id: u64| format!("{id:x}"));
+        let state = self.shared.members.state();
+        let hex = |id: u64| format!("{id:x}");
         let present = state.all(&self.config).into_iter().map(|member| (member.id, 1));
         let removed = state.list.iter().flat_map(|list| list.removed.union(&list.lost)).map(|id| (id.0, 0));
         for (id, is_known) in present.chain(removed) {
@@ -202,9 +206,10 @@ impl MemberHandle {
         let raft = self.shared.raft_status();
         let view = self.shared.view().ok();
         let survivor =
-            view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok()?);
+            view.and_then(|view| Survivor::of(&view, Term(raft.term), raft.last_committed).ok().flatten());
         let mut data = synod_database::guard::PeerData::default();
-        (data.has_leader, data.survivor) = (raft.leader.is_some(), survivor);
+        data.has_leader = raft.leader.is_some();
+        data.survivor = survivor;
         data.last = Some(raft.last);
         data.is_recovering = self.shared.recovery.is_recovering();
         data.is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;

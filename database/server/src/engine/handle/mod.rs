@@ -8,6 +8,7 @@ mod alarms;
 mod auth;
 mod backups;
 mod calls;
+mod commands;
 mod description;
 mod diagnosis;
 mod gather;
@@ -37,20 +38,18 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use synod_database::auth::{AuthError, AuthState, Caller, Rights, UserChange};
 use synod_database::change::Change;
-use synod_database::maintenance;
 use synod_database::moving::front::IdOrigin;
 use synod_database::node::{Command, Refusal, Reply};
 use synod_database::query::fold_hash as fold;
 use synod_database::shard_map::{Abandonment, AutoMode, IntentChange, Intents, Plan, ShardChange};
 use synod_database::{MemberChange, MembershipAction, Query};
 use synod_datadir::{MemberConfig, StoreView};
-use synod_machine::{NodeId, RequestId};
+use synod_machine::NodeId;
 use synod_storage::kv::Span;
 use synod_storage::mvcc::{
     KeyRange, LeaseId, Operation, RangeRequest, RangeResponse, Revision, StoreError, TxnRequest, TxnResponse,
 };
 use synod_transport::Transport;
-use tokio::sync::oneshot;
 
 use self::calls::{Call, MeasuredRange};
 use self::gather::GatheredRange;
@@ -62,8 +61,8 @@ use super::auth::AuthOptions;
 use super::background;
 use super::inspect::Words;
 use super::state::Shared;
-use super::state::clients::{ClientResponse, Waiter};
-use super::state::inputs::{ClientCommand, CoreInput};
+use super::state::clients::ClientResponse;
+use super::state::inputs::CoreInput;
 use super::state::shards::HeldView;
 use crate::accounting::Account;
 use crate::member_api::{
@@ -97,22 +96,6 @@ pub struct MemberHandle {
     pub(crate) transport: Weak<Transport>,
 }
 
-/// Counts a proposal as pending until it is dropped.
-struct PendingProposal<'m>(&'m Metrics);
-
-impl<'m> PendingProposal<'m> {
-    fn new(metrics: &'m Metrics) -> Self {
-        metrics.proposals_pending.inc();
-        PendingProposal(metrics)
-    }
-}
-
-impl Drop for PendingProposal<'_> {
-    fn drop(&mut self) {
-        self.0.proposals_pending.dec();
-    }
-}
-
 impl MemberHandle {
     /// The handle for the member's own purposes, which may do everything.
     pub(crate) fn for_member(
@@ -134,61 +117,6 @@ impl MemberHandle {
     pub fn for_clients(self, auth: AuthOptions) -> MemberHandle {
         self.shared.auth.set_token_ttl(auth.token_ttl);
         MemberHandle { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
-    }
-
-    /// Sends a command to the core and waits for its reply.
-    pub(crate) async fn command(&self, command: Command) -> Result<Reply, RequestError> {
-        self.reply_of(self.ask(command).await)
-    }
-
-    pub(crate) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, RequestError> {
-        match response {
-            Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
-                Err(RequestError::Outdated(self.shared.members.state().describe(&self.config, member.0)))
-            }
-            Some(ClientResponse::Reply(Reply::Refused(refusal))) => Err(self.error_for(refusal)),
-            Some(ClientResponse::Reply(Reply::Denied(error))) => Err(error.into()),
-            Some(ClientResponse::Reply(Reply::ShardError(error))) => Err(error.into()),
-            Some(ClientResponse::Reply(reply)) => Ok(reply),
-            Some(ClientResponse::ReadAllowed) => Err(unexpected_reply()),
-            None => Err(RequestError::Stopped),
-        }
-    }
-
-    /// `None` when the member stops first.
-    pub(crate) async fn ask(&self, command: Command) -> Option<ClientResponse> {
-        self.ask_with_id(command).await.map(|(_, response)| response)
-    }
-
-    /// The same, with the id that the core gave the request.
-    async fn ask_with_id(&self, command: Command) -> Option<(RequestId, ClientResponse)> {
-        let (waiter, response) = oneshot::channel();
-        let command = ClientCommand { command, waiter: Some(Waiter::Once(waiter)) };
-        if let Some(input) = self.shared.batcher.add(CoreInput::Client(command))
-            && !self.shared.submit([input])
-        {
-            return None;
-        }
-        response.await.ok()
-    }
-
-    /// Gives the core commands in one batch. A reply is missing if the member stops first.
-    async fn ask_all(&self, commands: Vec<Command>) -> Vec<Option<Reply>> {
-        let (mut inputs, mut responses, mut replies) = (Vec::new(), Vec::new(), Vec::new());
-        for command in commands {
-            let (waiter, response) = oneshot::channel();
-            inputs.push(CoreInput::Client(ClientCommand { command, waiter: Some(Waiter::Once(waiter)) }));
-            responses.push(response);
-        }
-        self.shared.submit(inputs);
-        for response in responses {
-            replies.push(if let Ok((_, ClientResponse::Reply(reply))) = response.await {
-                Some(reply)
-            } else {
-                None
-            });
-        }
-        replies
     }
 
     /// Follows a request, unless the member itself has made it.
@@ -262,7 +190,8 @@ impl MemberHandle {
             }
             let held = self.shared.held_view()?;
             self.check_copy(&held.view)?;
-            self.permit(&held.view, check).map(|()| held)
+            self.permit(&held.view, check)?;
+            Ok(held)
         });
         view.inspect_err(|error| call.end_read(Err(error)))
     }
@@ -275,43 +204,6 @@ impl MemberHandle {
         read: impl FnOnce(&StoreView) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<Read<T>, RequestError> {
         read_view(self.view(consistency).await?, is_slow, read).await
-    }
-
-    /// The command for a change by this handle's caller.
-    fn proposal(&self, operation: Operation) -> Command {
-        // An anonymous proposal is checked all the same when it is applied.
-        if self.caller == Caller::Nobody || !self.shared.auth.is_guarded() {
-            Command::Propose(Change::Store(operation))
-        } else {
-            Command::Propose(Change::Guarded(self.caller.clone(), operation))
-        }
-    }
-
-    async fn propose_here(&self, operation: Operation) -> Result<Applied, RequestError> {
-        let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
-        if !fits || self.shared.store.space.is_full() || self.shared.alarms.is_any_raised() {
-            // Boxed, so that the rare case does not enlarge the future of every put.
-            Box::pin(self.judge(&operation)).await?;
-        }
-        let metrics = &self.shared.metrics;
-        let _pending = PendingProposal::new(metrics);
-        let mut call = self.follow(&*self.shared, |shared| Call::change(shared, &operation));
-        let response = self.ask_with_id(self.proposal(operation)).await.map(|(id, response)| {
-            call.answered_as(id);
-            response
-        });
-        let result = match self.reply_of(response) {
-            Ok(Reply::Applied { revision, outcome }) => {
-                outcome.map(|outcome| Applied { revision, outcome }).map_err(RequestError::from)
-            }
-            Ok(_) => Err(unexpected_reply()),
-            Err(error) => {
-                metrics.proposals_failed.inc();
-                Err(error)
-            }
-        };
-        call.end_change(&result);
-        result
     }
 }
 
@@ -332,10 +224,14 @@ impl MemberApi for MemberHandle {
     }
 
     fn shown_cluster(&self) -> Option<(u64, u64)> {
-        let state = self.shared.moving.is_active().then(|| self.shared.moving.state.borrow())?;
+        if !self.shared.moving.is_active() {
+            return None;
+        }
+        let state = self.shared.moving.state.borrow();
         // A client may know the term of a new leader of etcd before the log does.
         let term = state.term.max(self.source().seen_term());
-        Some((if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id }, term))
+        let cluster_id = if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id };
+        Some((cluster_id, term))
     }
 
     fn has_range_views(&self) -> bool {
@@ -370,17 +266,19 @@ impl MemberApi for MemberHandle {
     }
 
     fn propose(&self, operation: Operation) -> impl Future<Output = Result<Applied, RequestError>> + Send {
-        match self.shared.moving.is_active() {
-            true => self.propose_in_move(operation, IdOrigin::Client).left_future(),
-            false => self.propose_here(operation).right_future(),
+        if self.shared.moving.is_active() {
+            self.propose_in_move(operation, IdOrigin::Client).left_future()
+        } else {
+            self.propose_here(operation).right_future()
         }
     }
 
     async fn grant_new_id(&self, id: LeaseId, ttl_seconds: i64) -> Result<Applied, RequestError> {
         let operation = Operation::LeaseGrant { id, ttl_seconds };
-        match self.shared.moving.is_active() {
-            true => self.propose_in_move(operation, IdOrigin::Member).await,
-            false => self.propose_here(operation).await,
+        if self.shared.moving.is_active() {
+            self.propose_in_move(operation, IdOrigin::Member).await
+        } else {
+            self.propose_here(operation).await
         }
     }
 
@@ -449,9 +347,10 @@ impl MemberApi for MemberHandle {
         keys: bool,
     ) -> Result<Option<LeaseTimeToLive>, RequestError> {
         self.check_fence()?;
-        match self.shared.moving.is_active() {
-            true => self.time_to_live_in_move(id, keys).await,
-            false => self.time_to_live_here(id, keys).await,
+        if self.shared.moving.is_active() {
+            self.time_to_live_in_move(id, keys).await
+        } else {
+            self.time_to_live_here(id, keys).await
         }
     }
 
@@ -533,16 +432,17 @@ impl MemberApi for MemberHandle {
     async fn defragment(&self) -> Result<(), RequestError> {
         // Scripts compact, defragment and disarm the alarm, and then expect room. If the sweep
         // takes too long, the defragmentation only frees less.
-        let _ = tokio::time::timeout(SWEEP_TIME_MAX, self.compaction_finished(self.shared.store.compacted()))
-            .await;
+        let swept = self.compaction_finished(self.shared.store.compacted());
+        let _ = tokio::time::timeout(SWEEP_TIME_MAX, swept).await;
+
         // One after another: the second one finds little to do.
         let permit = Arc::clone(&self.shared.store.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| RequestError::Stopped)?;
         let metrics = Arc::clone(&self.shared.metrics);
         let work = self.shared.store.defragmentation_with(permit, metrics, &self.config.data_dir);
-        let result = background::run("synod-defrag", work);
-        let result =
-            result.await?.ok_or_else(|| RequestError::Internal("defragmentation failed".to_owned()))?;
+        let Some(result) = background::run("synod-defrag", work).await? else {
+            return Err(RequestError::Internal("defragmentation failed".to_owned()));
+        };
         result.map_err(|error| RequestError::Internal(error.to_string()))
     }
 
@@ -579,7 +479,9 @@ impl MemberApi for MemberHandle {
 
     fn record(&self, request: &RecordRequest) -> Result<Pieces, RequestError> {
         let words = Words::new(self.names(), request.values);
-        let record_state = || _ = self.shared.core.enqueue([CoreInput::RecordState]);
+        let record_state = || {
+            self.shared.core.enqueue([CoreInput::RecordState]);
+        };
         let recording = self.shared.recorder.start(request, words, self.config.member_id, record_state);
         recording.ok_or(RequestError::TooManyRequests)
     }

@@ -72,7 +72,8 @@ impl Host for MoveHost<'_> {
     }
 
     async fn read_index(&self) -> Result<(), MoveError> {
-        let (began, confirmed) = (self.now(), self.0.wait_for(Consistency::Linearizable).await);
+        let began = self.now();
+        let confirmed = self.0.wait_for(Consistency::Linearizable).await;
         confirmed.map_err(|error| MoveError::Unavailable(error.to_string()))?;
         self.0.shared.moving.current_at.send_modify(|at| *at = Some(began).max(*at));
         Ok(())
@@ -91,7 +92,8 @@ impl Host for MoveHost<'_> {
     }
 
     async fn has_hash(&self, view: Arc<StoreView>, hash: SourceHash) -> Result<bool, MoveError> {
-        let (SourceHash { hash, revision, .. }, directory) = (hash, self.0.config.data_dir.clone());
+        let SourceHash { hash, revision, .. } = hash;
+        let directory = self.0.config.data_dir.clone();
         let failed = |error: String| MoveError::Unavailable(format!("the copy cannot be hashed: {error}"));
         let is_standby = self.source().is_standby();
         let compare = move || {
@@ -99,9 +101,9 @@ impl Host for MoveHost<'_> {
                 return Ok(history_hash(&*view, revision)? == hash);
             }
             let own = etcd_hash(&*view, &MoveState::of(&*view)?.marks, revision, directory);
+            let own = own.map_err(|error| failed(error.to_string()))?;
             // The source may be another Synod.
-            Ok(own.map_err(|error| failed(error.to_string()))? == hash
-                || fold(view.hash_kv(revision)?.hash) == hash)
+            Ok(own == hash || fold(view.hash_kv(revision)?.hash) == hash)
         };
         let compared = background::run("synod-hash", compare).await.ok().flatten();
         compared.ok_or_else(|| failed("its thread has failed".to_owned()))?
@@ -120,10 +122,11 @@ impl Host for MoveHost<'_> {
     }
 
     fn check_room(&self) -> Result<(), MoveError> {
-        let (shared, quota) = (&self.0.shared, self.0.config.quota_bytes);
+        let shared = &self.0.shared;
+        let quota = self.0.config.quota_bytes;
         let obstacle = if shared.alarms.is_any_raised() {
             "this cluster has an alarm; `synod status` shows it"
-        } else if self.is_disk_full() || (1..=shared.store.size_bytes()).contains(&quota) {
+        } else if self.is_disk_full() || (quota > 0 && shared.store.size_bytes() >= quota) {
             "this cluster's store is full; free space, or raise --quota-backend-bytes"
         } else {
             return Ok(());

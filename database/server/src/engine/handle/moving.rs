@@ -47,10 +47,11 @@ impl MemberHandle {
             for id in self.permit_change(&operation, &attached)? {
                 attached.insert(id, self.lease_keys_in_move(id).await?);
             }
-            let permit = || match self.permit_change(&operation, &attached)?.is_empty() {
-                true => Ok(()),
-                false => Err(AuthError::OldRevision.into()),
+            let permit = || {
+                let unchecked = self.permit_change(&operation, &attached)?;
+                if unchecked.is_empty() { Ok(()) } else { Err(AuthError::OldRevision.into()) }
             };
+
             loop {
                 match front::change(&MoveHost(self), &operation, origin, permit).await? {
                     Some(Executed { revision, outcome }) => return Ok(Applied { revision, outcome }),
@@ -72,7 +73,9 @@ impl MemberHandle {
     ) -> Result<BTreeSet<LeaseId>, AuthError> {
         let missing = RefCell::new(BTreeSet::new());
         let lease_keys = |id| {
-            missing.borrow_mut().extend((!attached.contains_key(&id)).then_some(id));
+            if !attached.contains_key(&id) {
+                missing.borrow_mut().insert(id);
+            }
             attached.get(&id).cloned().unwrap_or_default()
         };
         self.shared.auth.state().rights(&self.caller)?.check(operation, &lease_keys)?;
@@ -111,13 +114,17 @@ impl MemberHandle {
                 self.permit_now(&check)?;
             }
             let found = front::read(&MoveHost(self), at_source).await?;
-            self.permit_now(check).map(|()| found)
+            self.permit_now(check)?;
+            Ok(found)
         })
     }
 
     /// Prepares a linearizable read during a move. Returns whether the own store can answer it.
     pub(super) fn wait_for_source(&self) -> Answer<'_, bool> {
-        Box::pin(async { Ok(front::read(&MoveHost(self), || self.source().revision()).await?.is_none()) })
+        Box::pin(async {
+            let from_source = front::read(&MoveHost(self), || self.source().revision()).await?;
+            Ok(from_source.is_none())
+        })
     }
 
     /// Fails if a view has only a part of the source's keys, or old ones.
@@ -137,7 +144,8 @@ impl MemberHandle {
         }
         let view = self.shared.view()?;
         let state = MoveState::of(&view)?;
-        if !state.may_lead_while_stale() || state.parting().is_none() && moving.last_lag().is_ok() {
+        let has_source = || state.parting().is_none() && moving.last_lag().is_ok();
+        if !state.may_lead_while_stale() || has_source() {
             return Ok(None);
         }
         let is_saved_copy = |saved: &Arc<StoreView>| state.saved_revision() == Some(saved.revision());
@@ -154,11 +162,14 @@ impl MemberHandle {
         if consistency == Consistency::Linearizable || !self.source().is_standby() {
             return Ok(None);
         }
-        self.last_copy_of_source()?.map(|view| self.permit_now(check).map(|()| view)).transpose()
+        let Some(view) = self.last_copy_of_source()? else { return Ok(None) };
+        self.permit_now(check)?;
+        Ok(Some(view))
     }
 
     pub(super) fn watch_at_source(&self) -> WatchStream {
-        let (handle, mut state) = (self.clone(), self.shared.moving.state.subscribe());
+        let handle = self.clone();
+        let mut state = self.shared.moving.state.subscribe();
         let (stream, relay) = source::pass_on(async move { handle.source().current_member().await });
         // Before the first copy the users are not known, so no watch can be permitted.
         if state.borrow().phase.passes_reads_on() {
@@ -205,7 +216,8 @@ impl MemberHandle {
 
     /// Asks the source for its revision, and publishes how far one cluster is behind the other.
     pub(crate) async fn measure_lag(&self) {
-        let (shared, before) = (&self.shared, self.shared.store.revision());
+        let shared = &self.shared;
+        let before = shared.store.revision();
         if shared.moving.is_active() {
             let theirs = self.source().revision().await.map_err(|error| error.to_string());
             let lag = match theirs {
@@ -215,7 +227,7 @@ impl MemberHandle {
                 theirs => theirs.map(|theirs| (theirs - shared.store.revision()).max(0)),
             };
             shared.metrics.move_lag.set(*lag.as_ref().unwrap_or(&-1));
-            drop(shared.moving.lag.send_replace(Some(lag)));
+            let _ = shared.moving.lag.send_replace(Some(lag));
         }
     }
 
@@ -234,67 +246,83 @@ impl MemberHandle {
 
     /// `None` if there has never been a move.
     pub(super) fn describe_move(&self) -> Option<Value> {
-        let (moving, host) = (&self.shared.moving, MoveHost(self));
-        let (state, lag) = (host.progress().state, moving.is_active().then(|| moving.last_lag()));
+        let moving = &self.shared.moving;
+        let host = MoveHost(self);
+        let state = host.progress().state;
+        let lag = moving.is_active().then(|| moving.last_lag());
         let phase = match state.phase {
             _ if state.is_fenced() => "fenced".to_owned(),
             Phase::Idle | Phase::Finished if state.was_fenced() => "primary".to_owned(),
             phase => phase.to_string(),
         };
-        (moving.is_active() || state.phase != Phase::Idle || state.was_fenced()).then(|| {
-            let mut notes = state.notes.clone();
-            notes.extend(self.shared.damage.complaint().map(|text| ("damage".to_owned(), text)));
-            json!({
-                "phase": phase,
-                "is_standby": self.source().is_standby(),
-                "complete_timestamp_seconds": state.complete.map(|(at, _)| at),
-                "lag_seconds": state.complete.map(|(_, lag)| lag.as_secs_f64()),
-                "forced_after_revision": state.forced_at,
-                "source_cluster_id": hex(state.cluster_id),
-                "source_error": lag.clone().and_then(Result::err),
-                "revision": self.shared.store.revision(),
-                "behind": lag.and_then(Result::ok),
-                "equal_revision": state.equal.map(|(revision, _)| revision),
-                "equal_seconds_ago": state.equal.map(|(_, at)| host.unix_seconds().saturating_sub(at)),
-                "order": state.order.map(|order| order.to.to_string()),
-                "notes": notes,
-                "is_in_step": state.is_in_step(),
-                "last_copy_revision": state.may_lead_while_stale().then(|| {
-                    state.saved_revision().unwrap_or(self.shared.store.revision())
-                }),
-            })
-        })
+        let has_moved = moving.is_active() || state.phase != Phase::Idle || state.was_fenced();
+        if !has_moved {
+            return None;
+        }
+
+        let mut notes = state.notes.clone();
+        if let Some(text) = self.shared.damage.complaint() {
+            notes.insert("damage".to_owned(), text);
+        }
+        Some(json!({
+            "phase": phase,
+            "is_standby": self.source().is_standby(),
+            "complete_timestamp_seconds": state.complete.map(|(at, _)| at),
+            "lag_seconds": state.complete.map(|(_, lag)| lag.as_secs_f64()),
+            "forced_after_revision": state.forced_at,
+            "source_cluster_id": hex(state.cluster_id),
+            "source_error": lag.clone().and_then(Result::err),
+            "revision": self.shared.store.revision(),
+            "behind": lag.and_then(Result::ok),
+            "equal_revision": state.equal.map(|(revision, _)| revision),
+            "equal_seconds_ago": state.equal.map(|(_, at)| host.unix_seconds().saturating_sub(at)),
+            "order": state.order.map(|order| order.to.to_string()),
+            "notes": notes,
+            "is_in_step": state.is_in_step(),
+            "last_copy_revision": state.may_lead_while_stale().then(|| {
+                state.saved_revision().unwrap_or(self.shared.store.revision())
+            }),
+        }))
+    }
+
+    /// Carries out an operator's order for a phase, or for the rehearsal of a switch.
+    async fn give_order(&self, request: OrderRequest) -> Result<(), MoveError> {
+        let OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients } = request;
+        let order = |to| Order { to, is_forced, ignores_clients };
+        let phases = [Phase::Leading, Phase::Following, Phase::Finished];
+        match phases.into_iter().find(|known| known.to_string() == phase) {
+            Some(to) => orders::order(&MoveHost(self), order(to)).await,
+            None if phase == REHEARSAL => {
+                orders::rehearse_switch(&MoveHost(self), order(Phase::Leading)).await
+            }
+            None => Err(MoveError::Obstacle("expected the phase leading, following or finished".to_owned())),
+        }
     }
 }
 
 impl MoveApi for MemberHandle {
     fn steer(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
         Box::pin(async move {
-            let obstacle = |text: &str| MoveError::Obstacle(text.to_owned());
             if order.as_ref().is_some_and(|order| order.phase == FENCE) {
                 orders::fence(&MoveHost(self)).await?;
                 return Ok(self.describe_move().unwrap_or_default().to_string());
             }
-            self.describe_move().ok_or_else(|| {
-                obstacle("this cluster follows no etcd, and is no standby. Ask the cluster that has --follow")
-            })?;
-            if let Some(OrderRequest { phase, force: is_forced, ignore_clients: ignores_clients }) = order {
-                let order = |to| Order { to, is_forced, ignores_clients };
-                let phases = [Phase::Leading, Phase::Following, Phase::Finished];
-                match phases.into_iter().find(|it| it.to_string() == phase) {
-                    Some(to) => orders::order(&MoveHost(self), order(to)).await?,
-                    None if phase == REHEARSAL => {
-                        orders::rehearse_switch(&MoveHost(self), order(Phase::Leading)).await?
-                    }
-                    None => return Err(obstacle("expected the phase leading, following or finished").into()),
-                }
+            if self.describe_move().is_none() {
+                let text =
+                    "this cluster follows no etcd, and is no standby. Ask the cluster that has --follow";
+                return Err(MoveError::Obstacle(text.to_owned()).into());
             }
+            if let Some(order) = order {
+                self.give_order(order).await?;
+            }
+
             let with_clients = with_clients && self.shared.moving.is_active() && !self.source().is_standby();
             let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
             let read_index =
                 tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
-            let (confirmed, _) =
-                tokio::join!(read_index, tokio::time::timeout(self.config.election, self.measure_lag()));
+            let lag = tokio::time::timeout(self.config.election, self.measure_lag());
+            let (confirmed, _) = tokio::join!(read_index, lag);
+
             let mut document = self.describe_move().unwrap_or_default();
             document["other_clients"] = json!(clients.clone().and_then(Result::ok));
             if let Some(Err(error)) = clients {
@@ -316,11 +344,14 @@ impl MoveApi for MemberHandle {
     fn refusal(&self) -> Option<&'static str> {
         let moving = &self.shared.moving;
         let follows = moving.is_active() && (moving.phase().source_leads() || moving.phase() == Phase::Idle);
-        match follows {
-            _ if moving.is_fenced() => Some(FENCED),
-            true if self.source().is_standby() => Some(front::STANDBY),
-            true if self.source().options().is_read_only => Some(front::READ_ONLY),
-            _ => None,
+        if moving.is_fenced() {
+            Some(FENCED)
+        } else if follows && self.source().is_standby() {
+            Some(front::STANDBY)
+        } else if follows && self.source().options().is_read_only {
+            Some(front::READ_ONLY)
+        } else {
+            None
         }
     }
 

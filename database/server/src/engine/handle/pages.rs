@@ -20,7 +20,7 @@ use crate::member_api::RequestError;
 
 /// A snapshot fails when no replica of a shard has given a page for this long.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The same while a replica answers, but has yet to write out a large deletion.
+/// It waits this long while a replica answers, but has yet to write out a large deletion.
 const DELETION_PATIENCE: Duration = Duration::from_secs(300);
 const PAGE_BYTES: usize = 2 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -44,8 +44,10 @@ impl Pages {
         let runtime = Builder::new_current_thread().build();
         let runtime =
             runtime.map_err(|error| RequestError::Internal(format!("cannot start a runtime: {error}")))?;
-        let (compacted, revision) = (view.compacted(), view.revision());
-        let (order, is_divided) = (PageOrder::new(compacted, revision), held_keys_of(view)?.is_some());
+        let compacted = view.compacted();
+        let revision = view.revision();
+        let order = PageOrder::new(compacted, revision);
+        let is_divided = held_keys_of(view)?.is_some();
         Ok(Pages { handle, runtime, order, lost, compacted, revision, is_divided, is_continuous: false })
     }
 
@@ -55,8 +57,9 @@ impl Pages {
         view: &StoreView,
         after: Revision,
     ) -> Result<Pages, RequestError> {
-        let (order, lost) = (PageOrder::of_changes(after, view.revision()), SpanSet::default());
-        Ok(Pages { order, compacted: after + 1, is_continuous: true, ..Pages::new(handle, view, lost)? })
+        let order = PageOrder::of_changes(after, view.revision());
+        let pages = Pages::new(handle, view, SpanSet::default())?;
+        Ok(Pages { order, compacted: after + 1, is_continuous: true, ..pages })
     }
 
     /// Ends with the revision that is under way after the last `page`, and returns it.
@@ -68,10 +71,10 @@ impl Pages {
 
     /// The next page; `None` after the last one.
     pub fn fetch(&mut self) -> Result<Option<(Bytes, CopyPage)>, RequestError> {
-        let Some(wanted) = self.order.wanted().cloned() else { return Ok(None) };
+        let Some((span, cursor)) = self.order.wanted().cloned() else { return Ok(None) };
         let began = Instant::now();
         loop {
-            match self.ask(&wanted) {
+            match self.ask(span.clone(), cursor.clone()) {
                 Ok((bytes, page)) if page.next != page.cursor => {
                     self.order.advance(&page)?;
                     return Ok(Some((bytes, page)));
@@ -87,14 +90,15 @@ impl Pages {
                     return Err(RequestError::Refused(text.to_owned()));
                 }
                 Err(error) if !is_passing(&error) => return Err(error),
-                _ => return Err(self.unreachable(&wanted.0)),
+                _ => return Err(self.unreachable(&span)),
             }
             thread::sleep(RETRY_AFTER);
         }
     }
 
-    fn ask(&self, wanted: &(Span, CopyCursor)) -> Result<(Bytes, CopyPage), RequestError> {
-        let ((span, cursor), compacted, until) = (wanted.clone(), self.compacted, self.revision);
+    fn ask(&self, span: Span, cursor: CopyCursor) -> Result<(Bytes, CopyPage), RequestError> {
+        let compacted = self.compacted;
+        let until = self.revision;
         // A page ends where lost keys begin or end.
         let bytes = match self.lost.spans().iter().find(|lost| lost.overlaps(&span)) {
             // A new view, because an old one would never see a large deletion written out.

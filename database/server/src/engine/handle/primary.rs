@@ -39,7 +39,9 @@ impl MemberHandle {
                 MoveError::Obstacle("the primary is about to follow another cluster".to_owned()).into()
             );
         }
-        let (host, view) = (MoveHost(self), self.view(Consistency::Linearizable).await?);
+
+        let host = MoveHost(self);
+        let view = self.view(Consistency::Linearizable).await?;
         request.receive(&*view, |changes| host.propose(changes)).await.map_err(|error| match error {
             MoveError::Unavailable(_) | MoveError::Outdated => {
                 RequestError::Status(Code::Unavailable.into(), format!("synod: {error}"))
@@ -49,6 +51,7 @@ impl MemberHandle {
         if !request.wants_hash && !request.wants_history() {
             return Ok(request.answer(&*self.shared.view()?)?);
         }
+
         // The standby is often the first to read the history that is kept for it.
         let mut wait = RepairWait::default();
         loop {

@@ -21,19 +21,21 @@ impl MemberHandle {
     ) -> Result<Read<RangeResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() {
-            if let Some(view) = self.last_copy_for(consistency, |it| it.read(&request.range))? {
+            if let Some(view) = self.last_copy_for(consistency, |rights| rights.read(&request.range))? {
                 return read_view(view, is_slow_range(&request), move |view| view.range(&request)).await;
             }
             let at_source = || self.source().range(&request).boxed();
             if let Some(read) =
-                self.read_in_move(consistency, |it| it.read(&request.range), at_source).await?
+                self.read_in_move(consistency, |rights| rights.read(&request.range), at_source).await?
             {
                 return Ok(read);
             }
             consistency = Consistency::Serializable;
         }
+
         let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
-        let (visits_all, mut wait) = (!request.is_pageable(), RepairWait::default());
+        let visits_all = !request.is_pageable();
+        let mut wait = RepairWait::default();
         self.shared.metrics.ranges.inc();
         let read = loop {
             let held = self.view_for(&mut call, consistency, |rights| rights.read(&request.range)).await?;
@@ -48,8 +50,10 @@ impl MemberHandle {
                 break read;
             }
         };
+
         call.end_read(read.as_ref().map(|Read { revision, response }| {
-            (*revision, Some(if visits_all { response.count as u64 } else { response.kvs.len() as u64 }))
+            let keys = if visits_all { response.count as u64 } else { response.kvs.len() as u64 };
+            (*revision, Some(keys))
         }));
         read
     }
@@ -61,19 +65,24 @@ impl MemberHandle {
     ) -> Result<Read<TxnResponse>, RequestError> {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() {
-            if let Some(view) = self.last_copy_for(consistency, |it| it.txn(&request, &|_| Vec::new()))? {
+            if let Some(view) =
+                self.last_copy_for(consistency, |rights| rights.txn(&request, &|_| Vec::new()))?
+            {
                 return read_view(view, is_slow_txn(&request), move |view| view.txn(&request)).await;
             }
             let at_source = || self.source().txn(&request).boxed();
-            if let Some(read) =
-                self.read_in_move(consistency, |it| it.txn(&request, &|_| Vec::new()), at_source).await?
+            if let Some(read) = self
+                .read_in_move(consistency, |rights| rights.txn(&request, &|_| Vec::new()), at_source)
+                .await?
             {
                 return Ok(read);
             }
             consistency = Consistency::Serializable;
         }
+
         let mut call = self.follow(&*self.shared, |shared| Call::read_txn(shared, &request, consistency));
-        let (request, mut wait) = (Arc::new(request), RepairWait::default());
+        let request = Arc::new(request);
+        let mut wait = RepairWait::default();
         let read = loop {
             // It attaches nothing to leases.
             let HeldView { view, held } =
@@ -91,6 +100,7 @@ impl MemberHandle {
                 break read;
             }
         };
+
         call.end_read(read.as_ref().map(|read| (read.revision, None)));
         let Read { revision, response: (tally, response) } = read?;
         self.shared.metrics.count_accesses(&tally);

@@ -1,13 +1,13 @@
 //! What the owner and the operator of a member are told about lost data.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_database::guard::{Condition, Standing, advice, advised_member};
 use synod_machine::NodeId;
 
 use super::MemberHandle;
-use crate::engine::state::recovery::RECOVERING;
+use crate::engine::state::recovery::{Heard, RECOVERING};
 
 /// A peer without a link counts as heard for this long after its greeting. A diverged member has no
 /// links, and greets at each attempt to connect.
@@ -27,15 +27,24 @@ impl MemberHandle {
 
     /// The sentences about lost data for the member's status.
     pub(crate) fn describe_recovery(&self) -> Vec<String> {
-        let own = self.shared.recovery.is_recovering().then(|| RECOVERING.to_owned());
+        let is_recovering = self.shared.recovery.is_recovering();
         let is_diverged = self.shared.lives.record().guard.condition == Condition::Diverged;
-        let own = own.map(|own| if is_diverged { format!("{own}; {DIVERGED}") } else { own });
-        own.into_iter().chain(self.advice()).chain(self.shared.damage.remark()).collect()
+        let mut sentences = Vec::new();
+        if is_recovering && is_diverged {
+            sentences.push(format!("{RECOVERING}; {DIVERGED}"));
+        } else if is_recovering {
+            sentences.push(RECOVERING.to_owned());
+        }
+        sentences.extend(self.advice());
+        sentences.extend(self.shared.damage.remark());
+        sentences
     }
 
     /// What the operator has to do, if the cluster cannot repair itself.
     pub(crate) fn advice(&self) -> Option<String> {
-        Some(advice(&self.standings_without_leader()?)?.sentences(|id| self.name_of(id)))
+        let standings = self.standings_without_leader()?;
+        let advice = advice(&standings)?;
+        Some(advice.sentences(|id| self.name_of(id)))
     }
 
     /// The member that may be forced, if those that this one does not hear are lost for good.
@@ -45,20 +54,25 @@ impl MemberHandle {
 
     /// The standings of this member and of those that it hears; `None` while it knows a leader.
     fn standings_without_leader(&self) -> Option<BTreeMap<NodeId, Option<Standing>>> {
-        let (shared, transport) = (&self.shared, self.transport.upgrade()?);
+        let shared = &self.shared;
+        let transport = self.transport.upgrade()?;
         if shared.raft_status().leader.is_some() {
             return None;
         }
+
         let links = transport.counts().peers;
-        let is_heard = |peer: &NodeId, at: &Instant| {
-            links.get(&peer.0).is_some_and(|link| link.up || at.elapsed() < HEARD_FOR)
-        };
-        let mut standings = shared.recovery.standings().clone();
-        standings.retain(|peer, (_, at)| is_heard(peer, at));
+        let heard = shared.recovery.standings().clone();
+        let mut standings = BTreeMap::new();
+        for (peer, Heard { standing, at }) in heard {
+            if links.get(&peer.0).is_some_and(|link| link.up || at.elapsed() < HEARD_FOR) {
+                standings.insert(peer, standing);
+            }
+        }
+
         let situation = shared.situation();
-        let own = (NodeId(self.config.member_id), Some(shared.lives.record().guard.standing(&situation)));
-        let standings = standings.into_iter().map(|(peer, (standing, _))| (peer, standing)).chain([own]);
-        Some(standings.collect())
+        let own = shared.lives.record().guard.standing(&situation);
+        standings.insert(NodeId(self.config.member_id), Some(own));
+        Some(standings)
     }
 
     /// A name that all members give a member, also those whose store is empty.

@@ -38,9 +38,12 @@ impl MemberHandle {
         let consistency =
             if request.serializable { Consistency::Serializable } else { Consistency::Linearizable };
         self.wait_for(consistency).await?;
-        let (shared, held) = (&self.shared, self.shared.held_view()?);
+
+        let shared = &self.shared;
+        let held = shared.held_view()?;
         let me = NodeId(self.config.member_id);
-        let (map, state) = (ShardMap::of(&*held.view)?, shared.shards.state());
+        let map = ShardMap::of(&*held.view)?;
+        let state = shared.shards.state();
         let all: BTreeSet<NodeId> = self.names().into_iter().map(|(id, _)| NodeId(id)).collect();
         let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
         let is_in_touch = |id: &&NodeId| {
@@ -51,17 +54,19 @@ impl MemberHandle {
         let shards = map.iter().enumerate().map(|(rank, (span, shard))| {
             let (replicas, target) =
                 if map.is_divided() { (&shard.replicas, &shard.target) } else { (&all, &all) };
+            let is_held = held.holds_span(&span);
+            let is_copying = !is_held && shard.names(me);
             pb::Shard {
                 replicas: replicas.iter().map(|id| id.0).collect(),
                 target: target.iter().map(|id| id.0).collect(),
                 in_touch: replicas.union(target).filter(is_in_touch).map(|id| id.0).collect(),
-                held: held.holds_span(&span),
-                copy: (!held.holds_span(&span) && shard.names(me))
-                    .then(|| describe_copy(&state, (&map, rank))),
+                held: is_held,
+                copy: is_copying.then(|| describe_copy(&state, &map, rank)),
                 start: span.start,
                 ..pb::Shard::default()
             }
         });
+
         let zones = map.zones.iter().map(|(id, name)| pb::Zone { member_id: id.0, name: name.clone() });
         let raft = shared.raft_status();
         let mut list = pb::ListResponse {
@@ -81,10 +86,13 @@ impl MemberHandle {
         if request.without_sizes {
             return Ok(list);
         }
+
         let past = shared.shards.past_revisions.oldest();
-        let (view, bytes) = (held.view.clone(), self.counted_bytes(&map).await);
+        let view = held.view.clone();
+        let bytes = self.counted_bytes(&map).await;
         let measured = read_view(view, true, move |_| {
-            measure(&held, &map, (bytes, past), &mut list.shards).map(|()| list)
+            measure(&held, &map, bytes, past, &mut list.shards)?;
+            Ok(list)
         });
         Ok(measured.await?.response)
     }
@@ -96,9 +104,9 @@ impl MemberHandle {
         }
         let mut states = self.shared.shards.state.subscribe();
         let counted = states.wait_for(|state| state.map.planned >= map.planned && state.bytes.is_some());
-        let state = tokio::time::timeout(COUNTED_WITHIN, counted).await.ok()?.ok()?;
+        let Ok(Ok(state)) = tokio::time::timeout(COUNTED_WITHIN, counted).await else { return None };
         let is_alike = state.map.iter().map(|(span, _)| span).eq(map.iter().map(|(span, _)| span));
-        state.bytes.clone().filter(|_| is_alike)
+        if is_alike { state.bytes.clone() } else { None }
     }
 
     /// Reads a span that this member must hold, on another thread.
@@ -135,24 +143,35 @@ impl MemberHandle {
     }
 
     pub(crate) fn describe_outlook(&self) -> Option<Outlook> {
-        let state = Some(self.shared.shards.state()).filter(|state| state.map.is_divided())?;
-        let (seen, mut outlook) = (&state.outlook, state.outlook.summary.clone());
-        if let Some((reason, wait)) = &seen.next_step {
-            (outlook.next_step, outlook.next_step_seconds) = (reason.text(&self.namer()), wait.as_secs());
+        let state = self.shared.shards.state();
+        if !state.map.is_divided() {
+            return None;
+        }
+        let mut outlook = state.outlook.summary.clone();
+        if let Some((reason, wait)) = &state.outlook.next_step {
+            outlook.next_step = reason.text(&self.namer());
+            outlook.next_step_seconds = wait.as_secs();
         }
         outlook.auto = state.auto.to_string();
         // Any client gets this answer.
         if self.shared.auth.state().version().enabled {
-            outlook.obstacles.iter_mut().for_each(|obstacle| obstacle.key.clear());
-            outlook.assessment.iter_mut().for_each(|assessment| assessment.absent_zones.clear());
+            for obstacle in &mut outlook.obstacles {
+                obstacle.key.clear();
+            }
+            if let Some(assessment) = &mut outlook.assessment {
+                assessment.absent_zones.clear();
+            }
         }
         Some(outlook)
     }
 
     /// The shards with their figures, for the Cluster page; `None` while the keyspace is whole.
     pub(super) fn describe_keyspace(&self) -> Option<Value> {
-        let (state, name) =
-            (Some(self.shared.shards.state()).filter(|state| state.map.is_divided())?, self.namer());
+        let state = self.shared.shards.state();
+        if !state.map.is_divided() {
+            return None;
+        }
+        let name = self.namer();
         let names = |members: &BTreeSet<NodeId>| members.iter().copied().map(&name).collect::<Value>();
         let shards = state.map.shards.iter().enumerate().map(|(rank, shard)| {
             let load = state.outlook.loads.get(rank).and_then(Option::as_ref);
@@ -169,8 +188,9 @@ impl MemberHandle {
 
     fn namer(&self) -> impl Fn(NodeId) -> String {
         let names = self.names();
-        move |id| {
-            names.iter().find(|it| it.0 == id.0).map_or_else(|| format!("{:x}", id.0), |it| it.1.clone())
+        move |id| match names.iter().find(|(known, _)| *known == id.0) {
+            Some((_, name)) => name.clone(),
+            None => format!("{:x}", id.0),
         }
     }
 
@@ -189,10 +209,13 @@ impl MemberHandle {
 }
 
 /// The progress of a shard that this member shall hold, and lacks.
-fn describe_copy(state: &ShardsState, (map, rank): (&ShardMap, usize)) -> pb::Copy {
+fn describe_copy(state: &ShardsState, map: &ShardMap, rank: usize) -> pb::Copy {
     let shard: &Shard = &map.shards[rank];
     // The store's count is in the unit of the shard's size, and survives a restart.
-    let counted = state.bytes.as_ref().filter(|_| state.map.planned == map.planned).map(|bytes| bytes[rank]);
+    let counted = match &state.bytes {
+        Some(bytes) if state.map.planned == map.planned => Some(bytes[rank]),
+        _ => None,
+    };
     let progress = state.copies.iter().find(|copy| copy.start == shard.start);
     let obstacle = if state.lacks_room {
         LACKS_ROOM
@@ -207,31 +230,41 @@ fn describe_copy(state: &ShardsState, (map, rank): (&ShardMap, usize)) -> pb::Co
     }
 }
 
-/// Adds the figures of the held shards. `bytes` are those that are known, and `past` is a recent time
-/// with its revision.
+/// Adds the figures of the held shards. `bytes` are those that are known, and `past` is a recent
+/// time with its revision.
 fn measure(
     held: &HeldView,
     map: &ShardMap,
-    (bytes, past): (Option<Vec<u64>>, Option<(Instant, Revision)>),
+    bytes: Option<Vec<u64>>,
+    past: Option<(Instant, Revision)>,
     shards: &mut [pb::Shard],
 ) -> Result<(), StoreError> {
-    let starts = || map.shards.iter().map(|shard| shard.start.clone()).collect();
-    let bytes =
-        bytes.map_or_else(|| held.view.census(&Span::ALL, starts()).map(|census| census.bytes()), Ok)?;
+    let bytes = match bytes {
+        Some(bytes) => bytes,
+        None => {
+            let starts = map.shards.iter().map(|shard| shard.start.clone()).collect();
+            held.view.census(&Span::ALL, starts)?.bytes()
+        }
+    };
     for (rank, shard) in shards.iter_mut().enumerate().filter(|(_, shard)| shard.held) {
         let count =
             RangeRequest { range: map.span(rank).into(), count_only: true, ..RangeRequest::default() };
-        (shard.keys, shard.bytes) = (held.view.range(&count)?.count.unsigned_abs(), bytes[rank]);
+        shard.keys = held.view.range(&count)?.count.unsigned_abs();
+        shard.bytes = bytes[rank];
     }
+
     // The history shows the changes, so applying them has to count nothing.
-    let (view, Some((since, revision))) = (&held.view, past) else { return Ok(()) };
+    let Some((since, revision)) = past else { return Ok(()) };
+    let view = &held.view;
     let from = (revision + 1).max(view.revision() - SAMPLE_REVISIONS_MAX).max(view.compacted());
     let sample = view.history(&KeyRange::all(), from, false, SAMPLE_LIMITS)?;
     let revisions_per_second = (view.revision() - revision) as f64 / since.elapsed().as_secs_f64().max(1.0);
     let weight = revisions_per_second / (sample.next_revision - from).max(1) as f64;
     for event in &sample.events {
         let shard = &mut shards[map.rank(&event.kv.key)];
-        shard.changes_per_second += if shard.held { weight } else { 0.0 };
+        if shard.held {
+            shard.changes_per_second += weight;
+        }
     }
     Ok(())
 }

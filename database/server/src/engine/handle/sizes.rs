@@ -12,7 +12,7 @@ use synod_storage::mvcc::StoreError;
 use super::MemberHandle;
 use crate::accounting::{Amount, RESPONSE_ROWS_MAX, Sample};
 use crate::engine::background;
-use crate::engine::inspect::Sizes;
+use crate::engine::inspect::{Count, Sizes};
 use crate::engine::state::Shared;
 use crate::member_api::RequestError;
 use crate::proto::load::{Kind, SizesResponse, sizes_response};
@@ -25,7 +25,8 @@ impl MemberHandle {
     pub(super) async fn report_sizes(&self, prefix: &[u8]) -> Result<SizesResponse, RequestError> {
         let question = &self.shared.inspection.sizes;
         let begin = || {
-            let (shared, began) = (Arc::clone(&self.shared), Instant::now());
+            let shared = Arc::clone(&self.shared);
+            let began = Instant::now();
             let spawned = background::spawn("synod-sizes", move || {
                 let counted = background::catch_panic(|| count(&shared).map_err(|error| error.to_string()));
                 let counted = counted.flatten().map(Arc::new);
@@ -41,7 +42,7 @@ impl MemberHandle {
             fresh => fresh,
         };
         let Some(sizes) = sizes else { return Ok(SizesResponse { is_counting: true, ..Default::default() }) };
-        let (spans, sample) = &*sizes.counted.map_err(RequestError::Internal)?;
+        let Count { spans, sample } = &*sizes.counted.map_err(RequestError::Internal)?;
         let span = |span: &Span| sizes_response::Span {
             start: span.start.clone(),
             end: span.end.clone().unwrap_or_default(),
@@ -55,8 +56,9 @@ impl MemberHandle {
     }
 }
 
-fn count(shared: &Shared) -> Result<(Vec<Span>, Sample), StoreError> {
-    let (held, mut sample) = (shared.held_view()?, Sample::new(SAMPLE_ROWS, 0));
+fn count(shared: &Shared) -> Result<Count, StoreError> {
+    let held = shared.held_view()?;
+    let mut sample = Sample::new(SAMPLE_ROWS, 0);
     held.view.visit_sizes(&mut |key, bytes, is_history| {
         if held.held.as_ref().is_none_or(|held| held.contains(key)) {
             let kind = if is_history { Kind::History } else { Kind::Present };
@@ -64,5 +66,6 @@ fn count(shared: &Shared) -> Result<(Vec<Span>, Sample), StoreError> {
         }
     })?;
     sample.close();
-    Ok((held.held.map_or(vec![Span::ALL], |held| held.spans().to_vec()), sample))
+    let spans = held.held.map_or(vec![Span::ALL], |held| held.spans().to_vec());
+    Ok(Count { spans, sample })
 }

@@ -11,12 +11,13 @@ use synod_datadir::etcd_files::{ExportError, export, export_changes};
 use synod_datadir::free_space::space_of;
 use synod_datadir::salvage::Salvaged;
 use synod_datadir::{RestoreError, StoreView, snapshot_file};
-use synod_storage::mvcc::{Revision, RevisionHash};
+use synod_storage::mvcc::{Revision, RevisionHash, StoreError};
 use tokio::sync::mpsc;
 
 use super::pages::Pages;
 use super::{MemberHandle, fold};
 use crate::engine::background;
+use crate::engine::state::Shared;
 use crate::member_api::{HashKv, Pieces, RequestError, SnapshotFormat};
 
 /// How long a snapshot waits for repairs, and how often it looks whether they have ended.
@@ -51,14 +52,20 @@ impl MemberHandle {
             Some(view) => view,
             None => {
                 let view = self.shared.view()?;
-                self.check_copy(&view).map(|()| view)?
+                self.check_copy(&view)?;
+                view
             }
         };
         let is_whole = held_keys_of(&*view)?.is_none();
-        let lost = lost.map_or_else(|| Ok(SpanSet::default()), |lost| keys_of(&view, lost))?;
+        let lost = match lost {
+            Some((planned, ranks)) => keys_of(&view, planned, ranks)?,
+            None => SpanSet::default(),
+        };
+
         let (pieces, receiver) = mpsc::channel(1);
         let handle = self.clone();
-        let (metrics, began) = (Arc::clone(&self.shared.metrics), Instant::now());
+        let metrics = Arc::clone(&self.shared.metrics);
+        let began = Instant::now();
         background::spawn("synod-copy", move || {
             let write = |piece| {
                 let is_taken = pieces.blocking_send(Ok(piece)).is_ok();
@@ -68,7 +75,7 @@ impl MemberHandle {
             // Without an error, the client would take the pieces so far for the whole snapshot.
             let copied = background::catch_panic(|| {
                 let view = if is_whole { readable(&handle, view)? } else { Readable::Own(view) };
-                save(handle, view.view(), (format, lost), write)?;
+                save(handle, view.view(), format, lost, write)?;
                 view.completeness()
             })
             .unwrap_or_else(|panic| Err(RequestError::Internal(format!("the copy failed: {panic}"))));
@@ -110,7 +117,9 @@ impl Readable {
         };
         let mut lines = Vec::from_iter(left_out.iter().take_while(fits).cloned());
         let more = left_out.len() - lines.len();
-        lines.extend((more > 0).then(|| format!("{more} parts that only the member's log names")));
+        if more > 0 {
+            lines.push(format!("{more} parts that only the member's log names"));
+        }
         Err(RequestError::LeftOut(lines.join("\n")))
     }
 }
@@ -118,53 +127,24 @@ impl Readable {
 /// Reads a view once, because a snapshot that has begun cannot take another one. After damage it
 /// waits for the repair. If there is none, it leaves out what is lost, and logs that.
 fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable, RequestError> {
-    let (shared, began) = (&handle.shared, Instant::now());
+    let shared = &handle.shared;
+    let began = Instant::now();
     loop {
         let error = match snapshot_file::check(&view) {
+            Ok(()) => return Ok(Readable::Own(view)),
             Err(error) if error.is_damage() => error,
-            checked => return Ok(checked.map(|()| Readable::Own(view))?),
+            Err(error) => return Err(error.into()),
         };
         drop(view);
-        let is_settled = || {
-            let report = shared.damage.report();
-            shared.store.views.damage().is_none() && (report.is_unrepaired || report.damage.is_none())
-        };
-        loop {
-            if began.elapsed() > REPAIR_WAIT || shared.failure().borrow().is_some() {
-                return Err(error.into());
-            }
-            shared.review_damage();
-            std::thread::sleep(REPAIR_POLL);
-            if is_settled() {
-                break;
-            }
+        if !wait_until_settled(shared, began) {
+            return Err(error.into());
         }
+
         view = shared.view()?;
         let report = shared.damage.report();
         if report.is_unrepaired && report.is_last_copy {
-            let (directory, needed) =
-                (handle.config.data_dir.join("member"), shared.store.views.live_bytes());
-            if space_of(&directory).is_ok_and(|disk| disk.free_bytes < 2 * needed + FREE_BYTES_MIN) {
-                return Err(RequestError::Internal(format!(
-                    "{error}. The disk has no room for a copy of the sound keys: stop the member, and run \
-                     `synod salvage` with an --output on another disk"
-                )));
-            }
-            match Salvaged::of(&view, &directory) {
-                // It has met another block.
-                Err(error) if error.is_damage() => continue,
-                salvaged => {
-                    let salvaged = salvaged?;
-                    if salvaged.view().revision() > view.revision() {
-                        // A standby or a backup would skip the change that takes this revision
-                        // here.
-                        return Err(RequestError::Internal(format!(
-                            "{error}. The newest revision is damaged: try again after the next change"
-                        )));
-                    }
-                    salvaged.left_out.iter().for_each(|part| tracing::error!("the snapshot lacks {part}"));
-                    return Ok(Readable::Salvaged(Box::new(salvaged)));
-                }
+            if let Some(salvaged) = salvage(handle, &view, &error)? {
+                return Ok(Readable::Salvaged(Box::new(salvaged)));
             }
         } else if report.is_unrepaired {
             return Err(error.into());
@@ -172,8 +152,57 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
     }
 }
 
+/// Waits until the damage is repaired, or is known to stay. Returns `false` if the member fails
+/// first, or [`REPAIR_WAIT`] has passed since `began`.
+fn wait_until_settled(shared: &Shared, began: Instant) -> bool {
+    loop {
+        if began.elapsed() > REPAIR_WAIT || shared.failure().borrow().is_some() {
+            return false;
+        }
+        shared.review_damage();
+        std::thread::sleep(REPAIR_POLL);
+        let report = shared.damage.report();
+        if shared.store.views.damage().is_none() && (report.is_unrepaired || report.damage.is_none()) {
+            return true;
+        }
+    }
+}
+
+/// Copies the sound keys of a view that has this `damage`. `None` if the copy has met another
+/// damaged block.
+fn salvage(
+    handle: &MemberHandle,
+    view: &StoreView,
+    damage: &StoreError,
+) -> Result<Option<Salvaged>, RequestError> {
+    let directory = handle.config.data_dir.join("member");
+    let needed = handle.shared.store.views.live_bytes();
+    if space_of(&directory).is_ok_and(|disk| disk.free_bytes < 2 * needed + FREE_BYTES_MIN) {
+        return Err(RequestError::Internal(format!(
+            "{damage}. The disk has no room for a copy of the sound keys: stop the member, and run \
+             `synod salvage` with an --output on another disk"
+        )));
+    }
+
+    let salvaged = match Salvaged::of(view, &directory) {
+        Ok(salvaged) => salvaged,
+        Err(error) if error.is_damage() => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    if salvaged.view().revision() > view.revision() {
+        // A standby or a backup would skip the change that takes this revision here.
+        return Err(RequestError::Internal(format!(
+            "{damage}. The newest revision is damaged: try again after the next change"
+        )));
+    }
+    for part in &salvaged.left_out {
+        tracing::error!("the snapshot lacks {part}");
+    }
+    Ok(Some(salvaged))
+}
+
 /// The keys of the shards with these ranks in the map of a plan.
-fn keys_of(view: &StoreView, (planned, ranks): (u64, &[usize])) -> Result<SpanSet, RequestError> {
+fn keys_of(view: &StoreView, planned: u64, ranks: &[usize]) -> Result<SpanSet, RequestError> {
     let map = ShardMap::of(view)?;
     if map.planned.0 != planned || ranks.iter().any(|rank| *rank >= map.shards.len()) {
         return Err(ShardError::MapChanged.into());
@@ -181,19 +210,21 @@ fn keys_of(view: &StoreView, (planned, ranks): (u64, &[usize])) -> Result<SpanSe
     Ok(ranks.iter().map(|rank| map.span(*rank)).collect())
 }
 
-/// Passes a snapshot of all but the `lost` keys as of a view to `write`, piece by piece, until that returns
-/// `false`. It blocks.
+/// Passes a snapshot of all but the `lost` keys as of a view to `write`, piece by piece, until that
+/// returns `false`. It blocks.
 ///
 /// # Errors
 /// When the store cannot be read, or the keys of other members cannot be fetched.
 fn save(
     handle: MemberHandle,
     view: &StoreView,
-    (format, lost): (SnapshotFormat, SpanSet),
+    format: SnapshotFormat,
+    lost: SpanSet,
     write: impl FnMut(Bytes) -> bool,
 ) -> Result<(), RequestError> {
     let directory = handle.config.data_dir.join("member");
-    let pages = held_keys_of(view)?.map(|_| Pages::new(handle, view, lost)).transpose()?;
+    let is_divided = held_keys_of(view)?.is_some();
+    let pages = if is_divided { Some(Pages::new(handle, view, lost)?) } else { None };
     match (format, pages) {
         (SnapshotFormat::Synod, pages) => {
             let pages = pages.map(|mut pages| move || Ok(pages.fetch()?.map(|(bytes, _)| bytes)));

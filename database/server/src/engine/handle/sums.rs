@@ -20,7 +20,7 @@ use tokio::time::{Instant, interval, sleep, timeout};
 
 use super::MemberHandle;
 use crate::engine::background;
-use crate::engine::state::questions::{ANSWER_FRAME, Answer, Point, QUESTION_FRAME, QUESTIONS_MAX};
+use crate::engine::state::questions::{ANSWER_FRAME, Answer, Point, QUESTIONS_MAX, Question};
 use crate::engine::state::shards::HeldView;
 use crate::member_api::{Read, RequestError};
 
@@ -35,10 +35,11 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// Answers the questions of other members, until this one stops.
 pub async fn answer_questions(handle: MemberHandle) {
-    let waiting = handle.shared.shards.questions.take_arrivals();
-    let (Some(mut waiting), permits) = (waiting, Arc::new(Semaphore::new(QUESTIONS_MAX))) else { return };
-    while let Some((peer, (id, (point, keys)))) = waiting.recv().await {
-        let (handle, permit) = (handle.clone(), Arc::clone(&permits).try_acquire_owned());
+    let Some(mut waiting) = handle.shared.shards.questions.take_arrivals() else { return };
+    let permits = Arc::new(Semaphore::new(QUESTIONS_MAX));
+    while let Some((peer, Question { id, point, keys })) = waiting.recv().await {
+        let handle = handle.clone();
+        let permit = Arc::clone(&permits).try_acquire_owned();
         tokio::spawn(async move {
             let send = |answer: Answer| handle.send_frame(peer, (ANSWER_FRAME, (id, answer)).to_bytes());
             let Ok(_permit) = permit else { return send(Some(None)) };
@@ -62,15 +63,18 @@ impl MemberHandle {
     ) -> Result<Read<RevisionHash>, RequestError> {
         for _ in 0..ATTEMPTS_MAX {
             let held = self.shared.held_view()?;
-            let (current, compacted) = (held.view.revision(), held.view.compacted());
+            let current = held.view.revision();
+            let compacted = held.view.compacted();
             let revision = if requested > 0 { requested } else { current };
             if revision > current {
                 return Err(StoreError::FutureRevision { requested, current }.into());
             } else if revision < compacted {
                 return Err(StoreError::Compacted { requested, compacted }.into());
             }
-            let point = (held.view.applied_index(), (compacted, revision));
-            let (map, own) = (ShardMap::of(&*held.view)?, held.held.as_deref().cloned().unwrap_or_default());
+
+            let point = Point { applied: held.view.applied_index(), compacted, revision };
+            let map = ShardMap::of(&*held.view)?;
+            let own = held.held.as_deref().cloned().unwrap_or_default();
             let lacked = SpanSet::all().without(&own);
             let (own, others) = tokio::join!(sum(held, point, own), self.sum_of_others(&map, point, lacked));
             let own = own?;
@@ -78,6 +82,7 @@ impl MemberHandle {
                 let response = RevisionHash::of_sum(own.wrapping_add(others), compacted, revision);
                 return Ok(Read { revision: current, response });
             }
+
             let has_changed =
                 self.shared.store.compacted() != compacted || *self.shared.shards.state().map != map;
             if !has_changed {
@@ -89,12 +94,15 @@ impl MemberHandle {
 
     /// `None` if no replica of some shard gives its sum.
     async fn sum_of_others(&self, map: &ShardMap, point: Point, mut lacked: SpanSet) -> Option<u64> {
-        let (mut total, mut failed) = (0_u64, BTreeSet::from([NodeId(self.config.member_id)]));
+        let mut total = 0_u64;
+        // This member lacks the keys, so it is never asked.
+        let mut failed = BTreeSet::from([NodeId(self.config.member_id)]);
         while !lacked.spans().is_empty() {
             let in_touch = &self.shared.shards.state().in_touch;
             let mut spans: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for (span, shard) in map.iter().filter(|(span, _)| lacked.covers(span)) {
                 let candidates = shard.replicas.iter().chain(&shard.target).filter(|id| !failed.contains(id));
+                // First those in touch, then those that hold the shard, then the least asked.
                 let load = |id: &&NodeId| {
                     (!in_touch.contains(id), !shard.replicas.contains(id), spans.get(id).map(Vec::len))
                 };
@@ -104,14 +112,20 @@ impl MemberHandle {
             if spans.is_empty() {
                 return None;
             }
+
             let ask = |(member, spans): (NodeId, Vec<_>)| async move {
                 let keys = SpanSet::from_iter(spans);
                 (member, self.ask_for_sum(member, point, keys.clone()).await, keys)
             };
             for (member, sum, keys) in join_all(spans.into_iter().map(ask)).await {
                 match sum {
-                    Some(sum) => (total, lacked) = (total.wrapping_add(sum), lacked.without(&keys)),
-                    None => _ = failed.insert(member),
+                    Some(sum) => {
+                        total = total.wrapping_add(sum);
+                        lacked = lacked.without(&keys);
+                    }
+                    None => {
+                        failed.insert(member);
+                    }
                 }
             }
         }
@@ -119,16 +133,19 @@ impl MemberHandle {
     }
 
     async fn ask_for_sum(&self, member: NodeId, point: Point, keys: SpanSet) -> Option<u64> {
-        let (id, (caller, mut answers)) = (synod_transport::random(), mpsc::channel(QUESTIONS_MAX));
+        let id = synod_transport::random();
+        let (caller, mut answers) = mpsc::channel(QUESTIONS_MAX);
         {
             let mut open = self.shared.shards.questions.open();
             open.retain(|_, caller| !caller.is_closed());
             open.insert(id, caller);
         }
-        let question = (QUESTION_FRAME, (id, (point, keys))).to_bytes();
+        let question = Question { id, point, keys }.into_frame();
         self.transport.upgrade()?.send(member.0, question).ok()?;
         loop {
-            if let Some(sum) = timeout(PATIENCE, answers.recv()).await.ok()?? {
+            let Ok(Some(answer)) = timeout(PATIENCE, answers.recv()).await else { return None };
+            // Any other answer says that the member still works on it.
+            if let Some(sum) = answer {
                 return sum;
             }
         }
@@ -137,7 +154,7 @@ impl MemberHandle {
     async fn sum_for_peer(&self, point: Point, keys: SpanSet) -> Option<u64> {
         self.shared.alarms.check_read().ok()?;
         let deadline = Instant::now() + PATIENCE;
-        while self.shared.view().ok()?.applied_index() < point.0 {
+        while self.shared.view().ok()?.applied_index() < point.applied {
             if Instant::now() > deadline {
                 return None;
             }
@@ -158,10 +175,13 @@ impl MemberHandle {
     }
 }
 
-async fn sum(held: HeldView, (_, (compacted, revision)): Point, keys: SpanSet) -> Result<u64, RequestError> {
-    let sums = move || held.view.span_sums(keys.spans(), compacted, revision);
-    let sum =
-        background::run("synod-hash", move || sums().map(|all| all.into_iter().fold(0, u64::wrapping_add)))
-            .await?;
-    Ok(sum.ok_or_else(|| RequestError::Internal("hashing failed".to_owned()))??)
+async fn sum(held: HeldView, point: Point, keys: SpanSet) -> Result<u64, RequestError> {
+    let add_up = move || {
+        let sums = held.view.span_sums(keys.spans(), point.compacted, point.revision);
+        sums.map(|sums| sums.into_iter().fold(0, u64::wrapping_add))
+    };
+    match background::run("synod-hash", add_up).await? {
+        Some(sum) => Ok(sum?),
+        None => Err(RequestError::Internal("hashing failed".to_owned())),
+    }
 }

@@ -7,8 +7,14 @@ const BUCKETS: usize = 6;
 
 pub struct LastMinute<T> {
     began: Instant,
-    /// Each bucket with the number of its period.
-    buckets: [(u64, T); BUCKETS],
+    buckets: [Bucket<T>; BUCKETS],
+}
+
+#[derive(Default)]
+struct Bucket<T> {
+    /// The number of its ten seconds, counted from the beginning.
+    period: u64,
+    measured: T,
 }
 
 impl<T: Default> LastMinute<T> {
@@ -20,10 +26,10 @@ impl<T: Default> LastMinute<T> {
     pub fn bucket(&mut self, now: Instant) -> &mut T {
         let period = self.period(now);
         let bucket = &mut self.buckets[period as usize % BUCKETS];
-        if bucket.0 < period {
-            *bucket = (period, T::default());
+        if bucket.period < period {
+            *bucket = Bucket { period, measured: T::default() };
         }
-        &mut bucket.1
+        &mut bucket.measured
     }
 
     /// When the bucket of `now` ends, as the time since the beginning.
@@ -34,7 +40,8 @@ impl<T: Default> LastMinute<T> {
     /// The buckets that began within the last minute.
     pub fn recent(&self, now: Instant) -> impl Iterator<Item = &T> {
         let period = self.period(now);
-        self.buckets.iter().filter(move |(of, _)| of + BUCKETS as u64 > period).map(|(_, bucket)| bucket)
+        let is_recent = move |bucket: &&Bucket<T>| bucket.period + BUCKETS as u64 > period;
+        self.buckets.iter().filter(is_recent).map(|bucket| &bucket.measured)
     }
 
     fn period(&self, now: Instant) -> u64 {

@@ -104,11 +104,13 @@ impl LogView {
 
 /// The newest runs of the log, oldest first. Terms never decrease, so each is found by bisection.
 pub fn term_runs(raft: &Raft) -> Vec<TermRun> {
-    let (log, mut runs) = (raft.log(), Vec::new());
+    let log = raft.log();
+    let mut runs = Vec::new();
     let mut last = raft.last_index().0;
     while last >= log.first().0 && runs.len() < RUNS_MAX {
         let term = log.term(Index(last));
-        let (mut low, mut first) = (log.first().0, last);
+        let mut low = log.first().0;
+        let mut first = last;
         while low < first {
             let middle = low + (first - low) / 2;
             if log.term(Index(middle)) == term {

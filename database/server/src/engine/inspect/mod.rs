@@ -17,7 +17,7 @@ use synod_database::raft::Role;
 use tokio::sync::watch;
 
 pub use self::log_view::LogView;
-pub use self::sizes::Sizes;
+pub use self::sizes::{Count, Sizes};
 pub use self::slow_requests::SlowRequest;
 use self::slow_requests::SlowRequests;
 use self::syncs::Syncs;
@@ -35,9 +35,16 @@ pub struct Inspection {
     pub syncs: Syncs,
     pub log: Question<LogView>,
     pub slow: SlowRequests,
-    /// The number of keys, with the revision that it was counted at.
-    pub keys: Question<Option<(i64, i64)>>,
+    /// The answer is `None` if the store could not be read.
+    pub keys: Question<Option<KeyCount>>,
     pub sizes: Question<Sizes>,
+}
+
+/// The number of keys that the member held at a revision.
+#[derive(Clone, Copy)]
+pub struct KeyCount {
+    pub keys: i64,
+    pub revision: i64,
 }
 
 impl Default for Inspection {
@@ -115,7 +122,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_thread_that_hangs_is_asked_once_and_its_last_answer_is_used() {
-        let (question, mut asked) = (Question::default(), 0);
+        let question = Question::default();
+        let mut asked = 0;
         assert_eq!(question.ask(|| question.answer(1)).await, Some(1));
         assert_eq!(question.ask(|| asked += 1).await, Some(1));
         assert_eq!(question.ask(|| asked += 1).await, Some(1));

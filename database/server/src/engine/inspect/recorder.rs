@@ -57,10 +57,17 @@ struct Recording {
     words: Arc<Words>,
     records_left: u32,
     bytes_left: usize,
-    /// Encoded responses that lack their other fields, each with the time of its last record.
-    unsent: VecDeque<(BytesMut, Duration)>,
+    unsent: VecDeque<Unsent>,
     /// Why and when it has ended.
     end: Option<(End, Duration)>,
+}
+
+/// An encoded response that has only its records yet.
+#[derive(Default)]
+struct Unsent {
+    bytes: BytesMut,
+    /// The time of its last record.
+    last: Duration,
 }
 
 impl Recorder {
@@ -128,10 +135,11 @@ impl Recorder {
         if self.has_ended(recording, time) {
             return;
         }
-        if recording.unsent.back().is_none_or(|(bytes, _)| bytes.len() >= RESPONSE_BYTES) {
-            recording.unsent.push_back(Default::default());
+
+        if recording.unsent.back().is_none_or(|unsent| unsent.bytes.len() >= RESPONSE_BYTES) {
+            recording.unsent.push_back(Unsent::default());
         }
-        let Some((bytes, last)) = recording.unsent.back_mut() else { return };
+        let Some(Unsent { bytes, last }) = recording.unsent.back_mut() else { return };
         // Encoded messages that are joined decode as one message with the fields of all.
         let records = vec![Record { time: time.as_nanos() as u64, event: Some(event) }];
         let known = bytes.len();
@@ -214,23 +222,23 @@ impl Reader {
         let recording = recording.as_mut().expect("only its reader removes a recording");
         let now = recording.began.elapsed();
         self.recorder.has_ended(recording, now);
-        let (records, last) = recording.unsent.pop_front().unwrap_or_default();
+        let Unsent { bytes: records, last } = recording.unsent.pop_front().unwrap_or_default();
         let (end, time) = if recording.unsent.is_empty() {
             recording.end.unwrap_or((End::None, now))
         } else {
             (End::None, last)
         };
-        (
-            records,
-            RecordResponse { time: time.as_nanos() as u64, end: end.into(), ..RecordResponse::default() },
-        )
+        let response =
+            RecordResponse { time: time.as_nanos() as u64, end: end.into(), ..RecordResponse::default() };
+        (records, response)
     }
 
     async fn send_all(&self, member_id: u64, responses: &Responses) {
         let mut sent_at: Option<Instant> = None;
         while let Ok(room) = responses.reserve().await {
             let (mut bytes, response) = self.take();
-            let (is_last, has_more) = (response.end() != End::None, bytes.len() >= RESPONSE_BYTES);
+            let is_last = response.end() != End::None;
+            let has_more = bytes.len() >= RESPONSE_BYTES;
             if is_last || !bytes.is_empty() || sent_at.is_none_or(|at| at.elapsed() >= SILENCE_MAX) {
                 RecordResponse { member_id, ..response }.encode(&mut bytes).expect("the buffer grows");
                 room.send(Ok(bytes.freeze()));

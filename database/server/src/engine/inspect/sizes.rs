@@ -15,8 +15,14 @@ const REUSE_FACTOR: u32 = 20;
 pub struct Sizes {
     pub began: Instant,
     pub took: Duration,
-    /// The keys that the member held, and their sample; or why the store could not be read.
-    pub counted: Result<Arc<(Vec<Span>, Sample)>, String>,
+    /// The error says why the store could not be read.
+    pub counted: Result<Arc<Count>, String>,
+}
+
+pub struct Count {
+    /// The keys that the member held.
+    pub spans: Vec<Span>,
+    pub sample: Sample,
 }
 
 impl Sizes {

@@ -72,11 +72,13 @@ impl SlowRequests {
 
 impl SlowRequest {
     /// `skipped` is the number of slow requests before it that have no line.
-    pub fn log(&self, (user, address): (Option<&str>, IpAddr), result: &str, skipped: u64) {
-        let stages = self.stages.iter().map(|(stage, time)| format!("{} {time:.1?}", words(*stage).0));
-        let (stages, result) = (Vec::from_iter(stages).join(", "), Some(result).filter(|it| !it.is_empty()));
-        let (request, key, took) = (self.kind, self.key.as_str(), format!("{:.1?}", self.took));
-        let result = result.unwrap_or(self.outcome);
+    pub fn log(&self, user: Option<&str>, address: IpAddr, result: &str, skipped: u64) {
+        let stages = self.stages.iter().map(|(stage, time)| format!("{} {time:.1?}", name_of(*stage)));
+        let stages = Vec::from_iter(stages).join(", ");
+        let request = self.kind;
+        let key = self.key.as_str();
+        let took = format!("{:.1?}", self.took);
+        let result = if result.is_empty() { self.outcome } else { result };
         // Programs search the log for etcd's phrase.
         let message = "a request was slow (request stats)";
         tracing::warn!(request, key, took, stages, result, user, %address, skipped, "{message}");
@@ -88,10 +90,10 @@ impl SlowRequest {
         let reason = match (longest, self.keys) {
             (Stage::Read, Some(keys)) => format!("read {}", counted(keys, "key")),
             (Stage::Apply, Some(keys @ 2..)) => format!("deleted {}", counted(keys, "key")),
-            _ => words(longest).1.to_owned(),
+            _ => reason_for(longest).to_owned(),
         };
         let stages =
-            self.stages.iter().map(|(stage, time)| json!({ "stage": words(*stage).0, "ms": millis(*time) }));
+            self.stages.iter().map(|(stage, time)| json!({ "stage": name_of(*stage), "ms": millis(*time) }));
         json!({
             "request": self.kind,
             "key": self.key,
@@ -99,24 +101,37 @@ impl SlowRequest {
             "ago_ms": millis(now - self.ended),
             "outcome": self.outcome,
             "keys": self.keys,
-            "stage": words(longest).0,
+            "stage": name_of(longest),
             "reason": reason,
             "stages": stages.collect::<Value>(),
         })
     }
 }
 
-/// The name of a stage, and the reason of a request that spent most of its time there.
-fn words(stage: Stage) -> (&'static str, &'static str) {
+fn name_of(stage: Stage) -> &'static str {
     match stage {
-        Stage::Unknown => ("unknown", "began too long ago to be measured"),
-        Stage::Queue => ("queue", "waited in the member's queue"),
-        Stage::Leader => ("leader", "waited for a leader"),
-        Stage::Disk => ("disk", "waited for the disk"),
-        Stage::Replication => ("replication", "waited for other members"),
-        Stage::Apply => ("apply", "waited to be applied"),
-        Stage::Confirm => ("confirm", "waited until the member was known to be up to date"),
-        Stage::Read => ("read", "read the store"),
+        Stage::Unknown => "unknown",
+        Stage::Queue => "queue",
+        Stage::Leader => "leader",
+        Stage::Disk => "disk",
+        Stage::Replication => "replication",
+        Stage::Apply => "apply",
+        Stage::Confirm => "confirm",
+        Stage::Read => "read",
+    }
+}
+
+/// Why a request was slow that spent most of its time in this stage.
+fn reason_for(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Unknown => "began too long ago to be measured",
+        Stage::Queue => "waited in the member's queue",
+        Stage::Leader => "waited for a leader",
+        Stage::Disk => "waited for the disk",
+        Stage::Replication => "waited for other members",
+        Stage::Apply => "waited to be applied",
+        Stage::Confirm => "waited until the member was known to be up to date",
+        Stage::Read => "read the store",
     }
 }
 
@@ -127,13 +142,18 @@ mod tests {
     #[test]
     fn the_slowest_requests_are_kept_for_a_minute_and_do_not_hide_later_ones() {
         let began = Instant::now();
-        let (slow, at) = (SlowRequests::new(began), |seconds| began + Duration::from_secs(seconds));
+        let slow = SlowRequests::new(began);
+        let at = |seconds| began + Duration::from_secs(seconds);
         let offer = |seconds, millis| {
-            let (ended, took) = (at(seconds), Duration::from_millis(millis));
+            let ended = at(seconds);
+            let took = Duration::from_millis(millis);
             let is_admitted = slow.admits(took, ended);
             if is_admitted {
-                let (key, stages) = (String::new(), vec![(Stage::Read, took)]);
-                let (kind, outcome, keys) = ("range", "answered", Some(41_200));
+                let key = String::new();
+                let stages = vec![(Stage::Read, took)];
+                let kind = "range";
+                let outcome = "answered";
+                let keys = Some(41_200);
                 slow.add(SlowRequest { kind, key, ended, took, outcome, keys, stages });
             }
             is_admitted

@@ -35,20 +35,22 @@ impl Syncs {
     }
 
     pub fn add(&self, now: Instant, took: Duration) {
-        let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX).max(1 << FINE_BITS);
-        let shift = micros.ilog2() - FINE_BITS;
+        let class = class_of(took);
         let mut minute = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let bucket = minute.bucket(now);
-        bucket.counts[((shift << FINE_BITS) + (micros >> shift) % (1 << FINE_BITS)) as usize] += 1;
+        bucket.counts[class] += 1;
         bucket.longest = bucket.longest.max(took);
     }
 
     pub fn to_json(&self, now: Instant) -> Value {
         let mut all = Histogram::default();
         for bucket in self.0.lock().unwrap_or_else(PoisonError::into_inner).recent(now) {
-            all.counts.iter_mut().zip(bucket.counts).for_each(|(all, count)| *all += count);
+            for (total, count) in all.counts.iter_mut().zip(bucket.counts) {
+                *total += count;
+            }
             all.longest = all.longest.max(bucket.longest);
         }
+
         let syncs: u64 = all.counts.iter().copied().map(u64::from).sum();
         let percentile = |percent: u64| {
             let mut seen = 0;
@@ -56,8 +58,7 @@ impl Syncs {
                 seen += u64::from(*count);
                 seen >= (syncs * percent).div_ceil(100).max(1)
             })?;
-            let (shift, fine) = (class >> FINE_BITS, class as u64 % (1 << FINE_BITS));
-            Some(millis(Duration::from_micros(((1 << FINE_BITS) + fine + 1) << shift).min(all.longest)))
+            Some(millis(end_of(class).min(all.longest)))
         };
         json!({
             "syncs": syncs,
@@ -68,6 +69,20 @@ impl Syncs {
     }
 }
 
+fn class_of(took: Duration) -> usize {
+    let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX).max(1 << FINE_BITS);
+    let shift = micros.ilog2() - FINE_BITS;
+    let fine = (micros >> shift) % (1 << FINE_BITS);
+    ((shift << FINE_BITS) + fine) as usize
+}
+
+/// The shortest time that is too long for a class.
+fn end_of(class: usize) -> Duration {
+    let shift = class >> FINE_BITS;
+    let fine = class as u64 % (1 << FINE_BITS);
+    Duration::from_micros(((1 << FINE_BITS) + fine + 1) << shift)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -75,7 +90,8 @@ mod tests {
     #[test]
     fn percentiles_are_close_and_cover_the_last_minute_only() {
         let began = Instant::now();
-        let (syncs, at) = (Syncs::new(began), |seconds| began + Duration::from_secs(seconds));
+        let syncs = Syncs::new(began);
+        let at = |seconds| began + Duration::from_secs(seconds);
         syncs.add(at(5), Duration::from_secs(3));
         (1..=1_000).for_each(|micros| syncs.add(at(25), Duration::from_micros(micros)));
         let figure = |seconds, name: &str| syncs.to_json(at(seconds))[name].as_f64();

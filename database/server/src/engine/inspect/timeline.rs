@@ -55,13 +55,12 @@ impl OwnCommits {
             for entry in entries {
                 if let Some((origin, of_boot, id)) =
                     command_of(entry).and_then(|bytes| Envelope::peek_name(bytes))
-                    && (origin, of_boot) == (me, *boot)
+                    && origin == me
+                    && of_boot == *boot
                 {
-                    own = OwnCommits {
-                        lowest: own.lowest.min(id),
-                        highest: own.highest.max(id),
-                        index: entry.index.0,
-                    };
+                    own.lowest = own.lowest.min(id);
+                    own.highest = own.highest.max(id);
+                    own.index = entry.index.0;
                 }
             }
         }
@@ -125,6 +124,7 @@ impl Timeline {
             let marks: Vec<Mark> = all.range(first..).take_while(|mark| mark.at <= ended).copied().collect();
             (marks, first == 0 && all.len() == MARKS_MAX)
         };
+
         let has_id =
             |mark: &Mark| id.is_some_and(|id| (mark.commits.lowest..=mark.commits.highest).contains(&id));
         // A proposal that was sent again may be committed after later ones.
@@ -167,7 +167,8 @@ mod tests {
     /// A mark: milliseconds, term (0 without a leader), last and durable index, and whether the
     /// request is committed, at index 5. The request begins at 0 ms and ends at 100 ms.
     fn stages(marks: &[(u64, u64, u64, u64, bool)], id: Option<u64>) -> Vec<(Stage, u128)> {
-        let (timeline, began) = (Timeline::default(), Instant::now());
+        let timeline = Timeline::default();
+        let began = Instant::now();
         let at = |millis| began + Duration::from_millis(millis);
         for &(millis, term, last, durable, commits) in marks {
             let commits = if commits {
@@ -175,7 +176,8 @@ mod tests {
             } else {
                 OwnCommits::default()
             };
-            let (at, has_leader) = (at(millis), term > 0);
+            let at = at(millis);
+            let has_leader = term > 0;
             timeline.add(Mark { at, term, has_leader, next_request: ID + 1, last, durable, commits });
         }
         timeline

@@ -61,9 +61,10 @@ impl Words {
     pub fn effects(&self, effects: &[Effect<Node>], mut next: SendId, durable: Ticket) -> Vec<Item> {
         let describe = |effect: &Effect<Node>| match effect {
             Effect::Send { to, message, after } => {
+                let id = next;
                 next.0 += 1;
                 let number = after.filter(|after| *after > durable).map_or(0, |after| after.0);
-                Some(Item { message: next.0 - 1, number, ..self.message("send", *to, message) })
+                Some(Item { message: id.0, number, ..self.message("send", *to, message) })
             }
             Effect::Write { ticket, write } => {
                 let text = match write {
@@ -91,13 +92,9 @@ impl Words {
     pub fn state(node: &Node) -> State {
         let raft = node.raft();
         let runs = term_runs(raft).into_iter().map(|run| format!("{}-{}@{}", run.first, run.last, run.term));
+        let lacks_vote = raft.configuration().learners.contains(&raft.id());
         State {
-            role: role_name(
-                raft.role(),
-                raft.configuration().learners.contains(&raft.id()),
-                !node.is_observer(),
-            )
-            .to_owned(),
+            role: role_name(raft.role(), lacks_vote, !node.is_observer()).to_owned(),
             term: raft.term().0,
             leader: raft.leader().map_or(0, |leader| leader.0),
             commit: raft.commit().0,

@@ -14,7 +14,10 @@ use super::connection::Dial;
 /// The streams for renewals are short, so most samples have none of this cluster's.
 const SAMPLES: u32 = 5;
 const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
+/// The methods whose open streams are counted, and their positions.
 const STREAMS: [&str; 2] = ["Watch", "LeaseKeepAlive"];
+const WATCHES: usize = 0;
+const RENEWALS: usize = 1;
 
 #[derive(Debug, Default, PartialEq)]
 struct Sample {
@@ -32,28 +35,33 @@ impl Sample {
     fn parse(metrics: &str, own_version: &str) -> Option<Sample> {
         let mut sample = Sample::default();
         for (series, value) in metrics.lines().filter_map(|line| line.rsplit_once(' ')) {
-            let (Some((name, labels)), Ok(value)) = (series.split_once('{'), value.parse::<f64>()) else {
-                continue;
-            };
-            let label =
-                |name: &str| labels.split(',').find_map(|it| it.strip_prefix(name)?.split('"').nth(1));
+            let Some((name, labels)) = series.split_once('{') else { continue };
+            let Ok(value) = value.parse::<f64>() else { continue };
+            let label = |name| label_value(labels, name);
             let stream = STREAMS.iter().position(|method| label("grpc_method=") == Some(method));
             match (name, label("client_api_version="), stream) {
                 ("etcd_server_client_requests_total", Some(version), _) if version != own_version => {
                     *sample.calls.entry(version.to_owned()).or_default() += value as i64;
-                    sample.begun_streams += if label("type=") == Some("stream") { value as i64 } else { 0 };
+                    if label("type=") == Some("stream") {
+                        sample.begun_streams += value as i64;
+                    }
                 }
                 ("grpc_server_started_total", _, Some(stream)) => sample.open[stream] += value as i64,
                 ("grpc_server_handled_total", _, Some(stream)) => sample.open[stream] -= value as i64,
                 ("etcd_server_version", ..) => {
-                    let patch = label("server_version=").and_then(|it| it.strip_prefix("3.6.")?.parse().ok());
-                    sample.misses_streams = matches!(patch, Some(0..=5u32));
+                    let patch = label("server_version=").and_then(|version| version.strip_prefix("3.6."));
+                    sample.misses_streams = patch.is_some_and(|patch| matches!(patch.parse(), Ok(0..=5u32)));
                 }
                 _ => {}
             }
         }
         metrics.contains("grpc_server_started_total").then_some(sample)
     }
+}
+
+/// The quoted text after `prefix`, which is the name of a label with its `=`.
+fn label_value<'l>(labels: &'l str, prefix: &str) -> Option<&'l str> {
+    labels.split(',').find_map(|label| label.strip_prefix(prefix)?.split('"').nth(1))
 }
 
 /// What one member has shown of other clients.
@@ -68,14 +76,16 @@ pub struct Traffic {
 
 /// A member that this one cannot reach may still have clients.
 pub async fn observe(member: &dyn Dial, own_version: &str) -> Result<Traffic, MoveError> {
-    let (name, mut samples) = (member.name(), Vec::new());
+    let name = member.name();
+    let mut samples = Vec::new();
     let failed = |error: &str| {
         let cure =
             "Run that member of etcd, without --listen-client-http-urls, or switch with --ignore-clients";
         MoveError::Unavailable(format!("{name}: its metrics cannot be read: {error}\n{cure}"))
     };
     for number in 0..SAMPLES {
-        tokio::time::sleep(SAMPLE_PAUSE * number.min(1)).await;
+        let pause = if number == 0 { Duration::ZERO } else { SAMPLE_PAUSE };
+        tokio::time::sleep(pause).await;
         let text = member.metrics().await.map_err(|error| failed(&error))?;
         samples.push(Sample::parse(&text, own_version).ok_or_else(|| failed("they count no calls"))?);
     }
@@ -83,19 +93,23 @@ pub async fn observe(member: &dyn Dial, own_version: &str) -> Result<Traffic, Mo
 }
 
 fn judge(name: &str, samples: &[Sample]) -> Traffic {
-    let (first, last, mut lines) = (&samples[0], &samples[samples.len() - 1], Vec::new());
+    let first = &samples[0];
+    let last = &samples[samples.len() - 1];
+    let time = SAMPLE_PAUSE * (SAMPLES - 1);
+    let mut lines = Vec::new();
     for (version, calls) in &last.calls {
-        let (new, time) = (calls - first.calls.get(version).unwrap_or(&0), SAMPLE_PAUSE * (SAMPLES - 1));
-        lines.extend(
-            (new > 0).then(|| {
-                format!("{name}: calls of clients with the API version {version}: {new} in {time:?}")
-            }),
-        );
+        let new = calls - first.calls.get(version).unwrap_or(&0);
+        if new > 0 {
+            lines.push(format!("{name}: calls of clients with the API version {version}: {new} in {time:?}"));
+        }
     }
-    let [all_watches, renewals] =
-        [0, 1].map(|kind| samples.iter().map(|it| it.open[kind]).min().unwrap_or(0));
-    let renewals = renewals.min(last.begun_streams);
-    lines.extend((renewals > 0).then(|| format!("{name}: open streams that renew leases: {renewals}")));
+
+    let least_open = |stream: usize| samples.iter().map(|sample| sample.open[stream]).min().unwrap_or(0);
+    let all_watches = least_open(WATCHES);
+    let renewals = least_open(RENEWALS).min(last.begun_streams);
+    if renewals > 0 {
+        lines.push(format!("{name}: open streams that renew leases: {renewals}"));
+    }
     if last.misses_streams && last.begun_streams > 0 {
         lines.push(format!(
             "{name}: this version miscounts open streams; restart it once its clients have moved"

@@ -98,7 +98,9 @@ impl Interceptor for Fields {
         let fields = request.metadata_mut();
         fields.insert("client-api-version", self.version.clone());
         fields.insert("hasleader", MetadataValue::from_static("true"));
-        self.token.iter().for_each(|token| drop(fields.insert("token", token.clone())));
+        if let Some(token) = &self.token {
+            fields.insert("token", token.clone());
+        }
         Ok(request)
     }
 }
@@ -146,7 +148,8 @@ impl Connection {
                     refusal = error_of(status);
                     continue;
                 }
-                response => self.fields.token = response.map_err(error_of)?.into_inner().token.parse().ok(),
+                Err(status) => return Err(error_of(status)),
+                Ok(response) => self.fields.token = response.into_inner().token.parse().ok(),
             }
             *accepted() = Some(password);
             return Ok(());
@@ -165,7 +168,7 @@ impl Connection {
 
     /// Whether its answer to a request for progress comes after the events that it vouches for.
     pub fn orders_progress(&self) -> bool {
-        let numbers: Vec<u32> = self.status.version.split('.').map_while(|it| it.parse().ok()).collect();
+        let numbers: Vec<u32> = self.status.version.split('.').map_while(|part| part.parse().ok()).collect();
         !matches!(numbers[..], [3, 4, ..31] | [3, 5, ..13])
     }
 
@@ -191,15 +194,14 @@ pub struct Connections {
 impl Connections {
     pub fn new(options: FollowOptions, config: &MemberConfig) -> Connections {
         let version = format!("{MOVE_CLIENT}-{:x}", config.cluster_id);
-        let (cluster_id, shared, opening) = Default::default();
         Connections {
             options,
             patience: config.election * PATIENCE_UNITS,
             version,
-            cluster_id,
+            cluster_id: AtomicU64::new(0),
             accepted_password: Mutex::default(),
-            shared,
-            opening,
+            shared: Mutex::default(),
+            opening: tokio::sync::Mutex::default(),
         }
     }
 
@@ -207,7 +209,8 @@ impl Connections {
     pub async fn open(&self, to_leader: bool) -> Result<Arc<Connection>, MoveError> {
         let mut attempts = FuturesUnordered::new();
         for member in self.options.members.iter().cloned() {
-            let (name, attempt) = (member.name().to_owned(), Connection::open(member, self));
+            let name = member.name().to_owned();
+            let attempt = Connection::open(member, self);
             attempts.push(async move { attempt.await.map_err(|error| (name, error)) });
         }
         if attempts.is_empty() {
@@ -215,7 +218,10 @@ impl Connections {
                 "the cluster follows another one, and this member lacks --follow".to_owned(),
             ));
         }
-        let (mut deadline, mut best, mut failures) = (Instant::now() + self.patience, None, Vec::new());
+
+        let mut deadline = Instant::now() + self.patience;
+        let mut best = None;
+        let mut failures = Vec::new();
         let mut is_login_refused = false;
         while let Ok(Some(attempt)) = timeout_at(deadline, attempts.next()).await {
             match attempt {
@@ -228,21 +234,28 @@ impl Connections {
                     return Ok(found.into());
                 }
                 Ok(found) => {
-                    (best, deadline) = (Some(found), deadline.min(Instant::now() + self.patience / 10))
+                    // It will do, so a member with the preferred role gets only a little more time.
+                    best = Some(found);
+                    deadline = deadline.min(Instant::now() + self.patience / 10);
                 }
             }
         }
+        if let Some(best) = best {
+            return Ok(Arc::new(best));
+        }
+
         failures.sort();
-        failures.extend((!attempts.is_empty()).then(|| format!("no answer within {:?}", self.patience)));
-        best.map(Arc::new).ok_or_else(|| {
-            let text = format!("no member of the source serves: {}", failures.join("; "));
-            if is_login_refused { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) }
-        })
+        if !attempts.is_empty() {
+            failures.push(format!("no answer within {:?}", self.patience));
+        }
+        let text = format!("no member of the source serves: {}", failures.join("; "));
+        Err(if is_login_refused { MoveError::LoginRefused(text) } else { MoveError::NotSent(text) })
     }
 
     /// Fails if a connection leads to another cluster than the source.
     pub fn check(&self, connection: &Connection) -> Result<(), MoveError> {
-        let (expected, found) = (self.cluster_id.load(Ordering::Relaxed), connection.header().cluster_id);
+        let expected = self.cluster_id.load(Ordering::Relaxed);
+        let found = connection.header().cluster_id;
         if expected == 0 || expected == found {
             return Ok(());
         }
@@ -261,31 +274,39 @@ impl Connections {
         let mut failure = self.opening.lock().await;
         // Each login costs every member of the source a hash of the password.
         let pause = |error: &MoveError| {
-            self.patience / if error.to_string().contains(errors::AUTH_FAILED.text) { 1 } else { 30 }
+            let is_wrong_password = error.to_string().contains(errors::AUTH_FAILED.text);
+            if is_wrong_password { self.patience } else { self.patience / 30 }
         };
         match (self.current(), &*failure) {
             (Some(connection), _) => return Ok(connection),
             (None, Some((at, error))) if at.elapsed() < pause(error) => return Err(error.clone()),
             _ => {}
         }
+
         let opened = self.open(true).await;
-        (*self.lock(), *failure) =
-            (opened.clone().ok(), opened.clone().err().map(|error| (Instant::now(), error)));
+        *self.lock() = opened.clone().ok();
+        *failure = opened.clone().err().map(|error| (Instant::now(), error));
         opened
     }
 
     /// The shared connection to the source.
     pub async fn shared(&self) -> Result<Arc<Connection>, MoveError> {
         let connection = self.any().await?;
-        self.check(&connection).inspect_err(|_| self.forget(&connection)).map(|()| connection)
+        if let Err(error) = self.check(&connection) {
+            self.forget(&connection);
+            return Err(error);
+        }
+        Ok(connection)
     }
 
-    /// The same without waiting. A change must leave at once, while its permission is fresh.
+    /// The shared connection to the source, if it is open. A change must leave at once, while its
+    /// permission is fresh.
     pub fn established(&self) -> Result<Arc<Connection>, MoveError> {
-        let connection = self
-            .current()
-            .ok_or_else(|| MoveError::NotSent("the connection to the source is lost".to_owned()))?;
-        self.check(&connection).map(|()| connection)
+        let Some(connection) = self.current() else {
+            return Err(MoveError::NotSent("the connection to the source is lost".to_owned()));
+        };
+        self.check(&connection)?;
+        Ok(connection)
     }
 
     /// Waits for an answer. If the member seems to be lost, the next call opens a new connection.
@@ -295,9 +316,10 @@ impl Connections {
         limit: Duration,
         answer: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, MoveError> {
-        let late = |_| MoveError::Unavailable(format!("no answer within {limit:?}"));
-        let mut result =
-            timeout(limit, answer).await.map_err(late).and_then(|answer| answer.map_err(error_of));
+        let mut result = match timeout(limit, answer).await {
+            Ok(answer) => answer.map_err(error_of),
+            Err(_) => Err(MoveError::Unavailable(format!("no answer within {limit:?}"))),
+        };
         if let Err(MoveError::NotSent(text) | MoveError::LoginRefused(text) | MoveError::Unavailable(text)) =
             &mut result
         {

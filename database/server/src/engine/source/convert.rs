@@ -64,8 +64,13 @@ fn comparison(compare: &mvcc::Compare) -> pb::Compare {
         mvcc::CompareTarget::Value(value) => (Target::Value, Union::Value(value)),
         mvcc::CompareTarget::Lease(id) => (Target::Lease, Union::Lease(id)),
     };
-    let (result, target) = (result as i32, target.into());
-    pb::Compare { result, target, key: range.key, range_end: range.end, target_union: Some(operand) }
+    pb::Compare {
+        result: result as i32,
+        target: target.into(),
+        key: range.key,
+        range_end: range.end,
+        target_union: Some(operand),
+    }
 }
 
 fn key_value(kv: mvccpb::KeyValue) -> mvcc::KeyValue {
@@ -95,19 +100,23 @@ pub fn delete_response(response: pb::DeleteRangeResponse) -> mvcc::DeleteRespons
 }
 
 pub fn txn_response(response: pb::TxnResponse) -> mvcc::TxnResponse {
-    use mvcc::ResponseOp::*;
     let responses =
-        response.responses.into_iter().filter_map(|it| it.response).map(|response| match response {
-            Response::ResponseRange(it) => {
-                Range { revision: revision(it.header), response: range_response(it) }
-            }
-            Response::ResponsePut(it) => Put { revision: revision(it.header), response: put_response(it) },
-            Response::ResponseDeleteRange(it) => {
-                Delete { revision: revision(it.header), response: delete_response(it) }
-            }
-            Response::ResponseTxn(it) => Txn { revision: revision(it.header), response: txn_response(it) },
-        });
+        response.responses.into_iter().filter_map(|operation| operation.response).map(response_op);
     mvcc::TxnResponse { succeeded: response.succeeded, responses: responses.collect() }
+}
+
+fn response_op(response: Response) -> mvcc::ResponseOp {
+    use mvcc::ResponseOp::*;
+    match response {
+        Response::ResponseRange(range) => {
+            Range { revision: revision(range.header), response: range_response(range) }
+        }
+        Response::ResponsePut(put) => Put { revision: revision(put.header), response: put_response(put) },
+        Response::ResponseDeleteRange(delete) => {
+            Delete { revision: revision(delete.header), response: delete_response(delete) }
+        }
+        Response::ResponseTxn(txn) => Txn { revision: revision(txn.header), response: txn_response(txn) },
+    }
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ macro_rules! call {
             .connections
             .answer(connection, limit, Box::pin(client.$method($request)))
             .await
-            .map(|it| it.into_inner())
+            .map(|response| response.into_inner())
     }};
 }
 
@@ -80,22 +80,25 @@ pub struct Etcd {
     own_watches: AtomicI64,
     /// Whether the copy has authentication enabled.
     is_guarded: AtomicBool,
-    /// Whether this cluster is a standby, and the id of its move.
-    standby: (AtomicBool, AtomicU32),
+    is_standby: AtomicBool,
+    /// The id of the move; 0 until that has begun.
+    move_id: AtomicU32,
     /// The highest revision and term in its answers.
-    seen: (AtomicI64, AtomicU64),
+    seen_revision: AtomicI64,
+    seen_term: AtomicU64,
 }
 
 impl Etcd {
     pub fn new(options: FollowOptions, config: &MemberConfig) -> Etcd {
-        let (own_watches, is_guarded, seen) = Default::default();
         Etcd {
-            standby: (options.is_standby.into(), 0.into()),
+            is_standby: AtomicBool::new(options.is_standby),
+            move_id: AtomicU32::new(0),
             connections: Connections::new(options, config),
             directory: config.data_dir.clone(),
-            own_watches,
-            is_guarded,
-            seen,
+            own_watches: AtomicI64::new(0),
+            is_guarded: AtomicBool::new(false),
+            seen_revision: AtomicI64::new(0),
+            seen_term: AtomicU64::new(0),
         }
     }
 
@@ -107,22 +110,22 @@ impl Etcd {
         self.is_guarded.store(is_guarded, Ordering::Relaxed);
         if self.connections.cluster_id.swap(state.cluster_id, Ordering::Relaxed) != state.cluster_id {
             // The term of the former source means nothing under the new id.
-            self.seen.1.store(0, Ordering::Relaxed);
+            self.seen_term.store(0, Ordering::Relaxed);
         }
         self.own_watches.store(state.phase.source_leads().into(), Ordering::Relaxed);
         if state.phase != Phase::Idle {
-            self.standby.0.store(state.is_standby, Ordering::Relaxed);
-            self.standby.1.store(state.id, Ordering::Relaxed);
+            self.is_standby.store(state.is_standby, Ordering::Relaxed);
+            self.move_id.store(state.id, Ordering::Relaxed);
         }
     }
 
     pub fn is_standby(&self) -> bool {
-        self.standby.0.load(Ordering::Relaxed)
+        self.is_standby.load(Ordering::Relaxed)
     }
 
     /// A request of a standby that changes nothing.
     fn question(&self) -> Exchange {
-        Exchange::of(self.standby.1.load(Ordering::Relaxed))
+        Exchange::of(self.move_id.load(Ordering::Relaxed))
     }
 
     async fn exchange_at(
@@ -148,18 +151,18 @@ impl Etcd {
     }
 
     pub fn seen_revision(&self) -> Revision {
-        self.seen.0.load(Ordering::Relaxed)
+        self.seen_revision.load(Ordering::Relaxed)
     }
 
     pub fn seen_term(&self) -> u64 {
-        self.seen.1.load(Ordering::Relaxed)
+        self.seen_term.load(Ordering::Relaxed)
     }
 
     fn see(&self, header: Option<pb::ResponseHeader>) -> Revision {
         let pb::ResponseHeader { cluster_id, revision, raft_term, .. } = header.unwrap_or_default();
         if cluster_id == self.connections.cluster_id.load(Ordering::Relaxed) {
-            self.seen.0.fetch_max(revision, Ordering::Relaxed);
-            self.seen.1.fetch_max(raft_term, Ordering::Relaxed);
+            self.seen_revision.fetch_max(revision, Ordering::Relaxed);
+            self.seen_term.fetch_max(raft_term, Ordering::Relaxed);
         }
         revision
     }
@@ -195,14 +198,17 @@ impl Etcd {
     /// The shared connection, after its member has made a linearizable read.
     pub async fn current_member(&self) -> Result<Arc<Connection>, MoveError> {
         let connection = self.connections.shared().await?;
-        self.revision_at(&connection).await.map(|_| connection)
+        self.revision_at(&connection).await?;
+        Ok(connection)
     }
 
     async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
-        let header = match self.is_standby() {
+        let header = if self.is_standby() {
             // A fenced primary refuses other linearizable reads.
-            true => Some(self.exchange_at(connection, 1, self.question()).await?.0),
-            false => call!(self, connection, 1, KvClient.range(probe(0)))?.header,
+            let (header, _) = self.exchange_at(connection, 1, self.question()).await?;
+            Some(header)
+        } else {
+            call!(self, connection, 1, KvClient.range(probe(0)))?.header
         };
         if header.is_some_and(|header| header.raft_term > connection.status.raft_term) {
             // The next connection goes to the new leader.
@@ -228,17 +234,19 @@ impl Etcd {
             }
             Operation::Compact { revision } => {
                 let request = pb::CompactionRequest { revision, physical: false };
-                (call!(self, to, LONG, KvClient.compact(request))?.header, Outcome::Compact)
+                let response = call!(self, to, LONG, KvClient.compact(request))?;
+                (response.header, Outcome::Compact)
             }
             Operation::LeaseGrant { id, ttl_seconds: ttl } => {
                 let response =
                     call!(self, to, LONG, LeaseClient.lease_grant(pb::LeaseGrantRequest { ttl, id }))?;
                 (response.header, Outcome::LeaseGrant { id: response.id, ttl_seconds: response.ttl })
             }
-            Operation::LeaseRevoke { id } => (
-                call!(self, to, LONG, LeaseClient.lease_revoke(pb::LeaseRevokeRequest { id }))?.header,
-                Outcome::LeaseRevoke,
-            ),
+            Operation::LeaseRevoke { id } => {
+                let response =
+                    call!(self, to, LONG, LeaseClient.lease_revoke(pb::LeaseRevokeRequest { id }))?;
+                (response.header, Outcome::LeaseRevoke)
+            }
         };
         Ok(Executed { revision: self.see(header), outcome })
     }
@@ -282,15 +290,7 @@ impl Source for Etcd {
     }
 
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError> {
-        self.send(&self.connections.established()?, operation).await.map_err(|error| {
-            let compacted = StoreError::Compacted { requested: 1, compacted: 1 };
-            // These are the refusals that callers act on. Clients see only their texts.
-            let mut known = [compacted, StoreError::LeaseNotFound(0), StoreError::LeaseExists(0)].into_iter();
-            let text = error.to_string();
-            known
-                .find(|it| errors::store_status(it.clone()).message() == text)
-                .map_or(error, MoveError::Store)
-        })
+        self.send(&self.connections.established()?, operation).await.map_err(as_store_error)
     }
 
     /// etcd reorders the calls that it reads together. A read between two of them keeps them apart,
@@ -300,7 +300,8 @@ impl Source for Etcd {
             Ok(connection) => connection,
             Err(error) => return vec![Err(error)],
         };
-        let (mut sent, mut results) = (FuturesOrdered::new(), Vec::new());
+        let mut sent = FuturesOrdered::new();
+        let mut results = Vec::new();
         let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
         let read = || async {
             call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
@@ -308,10 +309,13 @@ impl Source for Etcd {
         let mut gap = std::pin::pin!(read());
         'sending: for group in operations.chunk_by(PartialEq::eq) {
             let before = results.len() + sent.len();
-            group.iter().for_each(|operation| sent.push_back(self.send(&to, operation)));
+            for operation in group {
+                sent.push_back(self.send(&to, operation));
+            }
             if before + group.len() == operations.len() {
                 break;
             }
+
             let until = tokio::time::Instant::now() + GAP_MAX * group.len() as u32;
             while results.len() <= before {
                 tokio::select! {
@@ -355,7 +359,8 @@ impl Source for Etcd {
 
     async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Option<i64>>, MoveError> {
         let requests: Vec<_> = ids.iter().map(|id| pb::LeaseKeepAliveRequest { id: *id }).collect();
-        let (connections, connection) = (&self.connections, &self.connections.shared().await?);
+        let connections = &self.connections;
+        let connection = &connections.shared().await?;
         let mut stream =
             call!(self, connection, 1, LeaseClient.lease_keep_alive(futures_util::stream::iter(requests)))?;
         let mut seconds = Vec::with_capacity(ids.len());
@@ -365,8 +370,10 @@ impl Source for Etcd {
             self.see(response.header);
             seconds.push((response.ttl > 0).then_some(response.ttl));
         }
-        let ended = || MoveError::Unavailable("etcd has not answered all renewals".to_owned());
-        (seconds.len() == ids.len()).then_some(seconds).ok_or_else(ended)
+        if seconds.len() != ids.len() {
+            return Err(MoveError::Unavailable("etcd has not answered all renewals".to_owned()));
+        }
+        Ok(seconds)
     }
 
     async fn alarms(&self) -> Result<Vec<u64>, MoveError> {
@@ -446,32 +453,48 @@ impl Source for Etcd {
         } else {
             self.connections.shared().await?
         };
-        Ok(self.exchange_at(&to, patience, request).await?.1)
+        let (_, primary) = self.exchange_at(&to, patience, request).await?;
+        Ok(primary)
     }
 
     async fn other_clients(&self) -> Result<Vec<String>, MoveError> {
-        let (named, mut lines) = (&self.options().members, Vec::new());
+        let named = &self.options().members;
+        let mut lines = Vec::new();
         let all = call!(self, ClusterClient.member_list(pb::MemberListRequest::default()))?.members.len();
-        lines.extend(
-            (all > named.len())
-                .then(|| format!("--follow names only {} of etcd's {all} members", named.len())),
-        );
+        if all > named.len() {
+            lines.push(format!("--follow names only {} of etcd's {all} members", named.len()));
+        }
+
         let observations: Vec<_> =
             named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
-        let (found, own) = (try_join_all(observations).await?, self.own_watches.load(Ordering::Relaxed));
+        let found = try_join_all(observations).await?;
+        let own = self.own_watches.load(Ordering::Relaxed);
         // The feed's watch may be one that is not counted.
         let counted = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
         for (member, traffic) in named.iter().zip(found) {
             lines.extend(traffic.lines);
             if watches > counted && traffic.doubtful_watches > 0 {
-                let (name, remark) =
-                    (member.name(), if own > 0 { ", of which one may be Synod's" } else { "" });
+                let name = member.name();
+                let remark = if own > 0 { ", of which one may be Synod's" } else { "" };
                 lines.push(format!("{name}: open watch streams: {}{remark}", traffic.doubtful_watches));
             }
         }
         Ok(lines)
     }
+}
+
+/// Recognizes the refusals that callers act on. Clients see only their texts, so the numbers in
+/// the result mean nothing.
+fn as_store_error(error: MoveError) -> MoveError {
+    let compacted = StoreError::Compacted { requested: 1, compacted: 1 };
+    let text = error.to_string();
+    for known in [compacted, StoreError::LeaseNotFound(0), StoreError::LeaseExists(0)] {
+        if errors::store_status(known.clone()).message() == text {
+            return MoveError::Store(known);
+        }
+    }
+    error
 }
 
 /// The cheapest read: a linearizable one, or one at an old revision.

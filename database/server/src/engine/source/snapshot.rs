@@ -42,17 +42,20 @@ pub async fn download(
 ) -> Result<Snapshot<History>, MoveError> {
     let needed = connection.status.db_size.unsigned_abs() + SPARE_BYTES;
     if space_of(&directory).is_ok_and(|space| space.free_bytes < needed) {
-        let (path, needed) = (directory.display(), needed / 1_000_000);
+        let path = directory.display();
+        let needed = needed / 1_000_000;
         return Err(MoveError::Obstacle(format!(
             "the leader needs {needed} MB in {path} for the source's snapshot"
         )));
     }
-    let (mut client, patience) =
-        (FullMaintenanceClient::new(connection.transport()), connections.patience * 20);
+
+    let mut client = FullMaintenanceClient::new(connection.transport());
+    let patience = connections.patience * 20;
     let mut request = tonic::Request::new(SnapshotRequest {});
     // Another Synod would send its own format.
     request.metadata_mut().insert("snapshot-format", tonic::metadata::MetadataValue::from_static("etcd"));
     let mut stream = connections.answer(&connection, patience, client.snapshot(request)).await?.into_inner();
+
     let (pieces, mut received) = mpsc::channel(PIECES_MAX);
     let opened = read(move || Download::of(std::iter::from_fn(|| received.blocking_recv()), &directory))?;
     let mut bytes = 0;
@@ -65,6 +68,7 @@ pub async fn download(
         }
     }
     drop(pieces);
+
     let left_out = left_out_of(stream.trailers().now_or_never().and_then(Result::ok).flatten());
     if left_out.has_keys() {
         return Err(lacks_keys(&left_out));
@@ -79,7 +83,9 @@ pub(super) fn read(
     let (pages, history) = mpsc::channel(1);
     let (opened, head) = oneshot::channel();
     let read = move || match open() {
-        Err(error) => drop(opened.send(Err(error))),
+        Err(error) => {
+            let _ = opened.send(Err(error));
+        }
         Ok(mut download) => {
             let _ = opened.send(Ok(Snapshot {
                 compacted: download.compacted,
@@ -90,7 +96,9 @@ pub(super) fn read(
             }));
             let send =
                 |page| pages.blocking_send(Ok(page)).map_or(ControlFlow::Break(()), ControlFlow::Continue);
-            let _ = download.read(send).map_err(|error| pages.blocking_send(Err(error)).is_ok());
+            if let Err(error) = download.read(send) {
+                let _ = pages.blocking_send(Err(error));
+            }
         }
     };
     background::spawn("synod-copy", read).map_err(|_| thread_failed())?;

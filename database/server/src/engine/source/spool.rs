@@ -69,8 +69,9 @@ impl Spool for FileSpool {
                 length += next;
             }
             queue.is_drained = queue.lengths.is_empty();
+            let start = queue.start;
             queue.start += length as u64;
-            queue.start - length as u64
+            start
         };
         self.with_file(move |file| read_records(file, start, length)).await
     }

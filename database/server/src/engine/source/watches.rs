@@ -42,9 +42,13 @@ impl Feed {
         start_revision: Revision,
         fragment: bool,
     ) -> Result<Feed, Status> {
-        let (key, range_end) = (Bytes::from_static(b"\0"), Bytes::from_static(b"\0"));
-        let create =
-            pb::WatchCreateRequest { key, range_end, start_revision, fragment, ..Default::default() };
+        let create = pb::WatchCreateRequest {
+            key: Bytes::from_static(b"\0"),
+            range_end: Bytes::from_static(b"\0"),
+            start_revision,
+            fragment,
+            ..Default::default()
+        };
         let (_requests, mut later) = mpsc::channel(1);
         let first = stream::iter([request(RequestUnion::CreateRequest(create))]);
         let received = Arc::default();
@@ -69,15 +73,19 @@ impl Changes for Feed {
             } else if response.canceled {
                 return Err(ended(&response.cancel_reason));
             }
-            let (changes, events) = (&mut self.incomplete, response.events.into_iter().map(convert::event));
-            changes.extend(events.map(|it| KeyChange {
-                kv: it.kv,
+
+            let changes = &mut self.incomplete;
+            changes.extend(response.events.into_iter().map(convert::event).map(|event| KeyChange {
+                kv: event.kv,
                 sub_revision: 0,
-                deleted: it.kind == EventKind::Delete,
+                deleted: event.kind == EventKind::Delete,
             }));
-            let open =
-                changes.last().filter(|_| response.fragment).map_or(Revision::MAX, |it| it.kv.mod_revision);
-            let complete = changes.partition_point(|it| it.kv.mod_revision < open);
+            // The last revision of a fragment may go on in the next one.
+            let open = match changes.last() {
+                Some(last) if response.fragment => last.kv.mod_revision,
+                _ => Revision::MAX,
+            };
+            let complete = changes.partition_point(|change| change.kv.mod_revision < open);
             if complete > 0 {
                 return Ok(changes.drain(..complete).collect());
             }
@@ -99,15 +107,18 @@ impl WatchControls for Controls {
     fn ask(&mut self, control: WatchControl) -> bool {
         let union = match control {
             WatchControl::Create(create) => {
-                let filters = [(create.no_put, FilterType::Noput), (create.no_delete, FilterType::Nodelete)];
+                let mut filters = Vec::new();
+                if create.no_put {
+                    filters.push(FilterType::Noput.into());
+                }
+                if create.no_delete {
+                    filters.push(FilterType::Nodelete.into());
+                }
                 RequestUnion::CreateRequest(pb::WatchCreateRequest {
                     key: create.range.key,
                     range_end: create.range.end,
                     start_revision: create.start_revision,
-                    filters: filters
-                        .into_iter()
-                        .filter_map(|(is_set, it)| is_set.then_some(it.into()))
-                        .collect(),
+                    filters,
                     prev_kv: create.prev_kv,
                     watch_id: create.id + 1,
                     ..Default::default()
@@ -132,18 +143,19 @@ impl WatchControls for Controls {
 pub fn pass_on(
     connection: impl Future<Output = Result<Arc<Connection>, MoveError>>,
 ) -> (WatchStream, impl Future<Output = Option<()>>) {
-    let ((requests, mut received), (sender, outputs)) =
-        (mpsc::channel(CONTROLS_MAX), mpsc::unbounded_channel());
+    let (requests, mut received) = mpsc::channel(CONTROLS_MAX);
+    let (sender, outputs) = mpsc::unbounded_channel();
     let room = Arc::new(Semaphore::new(UNTAKEN_MAX));
     let controls = Box::new(Controls { requests, room: Arc::clone(&room) });
     let task = async move {
         let relay = async {
             let requests = stream::poll_fn(move |cx| received.poll_recv(cx));
             let connection = connection.await.ok()?;
-            let mut responses =
-                client(connection.separate().await.ok()?).watch(requests).await.ok()?.into_inner();
+            let transport = connection.separate().await.ok()?;
+            let mut responses = client(transport).watch(requests).await.ok()?.into_inner();
             loop {
-                let output = output_of(responses.message().await.ok()??)?;
+                let Ok(Some(response)) = responses.message().await else { return None };
+                let output = output_of(response)?;
                 match output {
                     WatchOutput::Events { .. } => room.acquire().await.ok()?.forget(),
                     WatchOutput::Progress { .. } if !connection.orders_progress() => continue,
@@ -162,7 +174,8 @@ pub fn pass_on(
 
 /// `None` if the source has refused a watch. The member has checked it, so its own login has ended.
 fn output_of(response: pb::WatchResponse) -> Option<WatchOutput> {
-    let (id, revision) = (response.watch_id - 1, convert::revision(response.header));
+    let id = response.watch_id - 1;
+    let revision = convert::revision(response.header);
     Some(match (response.created, response.canceled, response.compact_revision) {
         (true, true, _) => return None,
         (true, false, _) => WatchOutput::Created { id, revision },

@@ -12,8 +12,13 @@ use tokio::sync::{oneshot, watch};
 
 use crate::member_api::RequestError;
 
-/// A request that has found the store full. Its client is answered when the sender is dropped.
-type Refusal = (Usage, oneshot::Sender<()>);
+/// A request that has found the store full.
+pub struct Refusal {
+    /// The usage for which the request was refused.
+    pub usage: Usage,
+    /// Its client is answered when this is dropped.
+    pub hold: oneshot::Sender<()>,
+}
 
 #[derive(Default)]
 pub struct Alarms {

@@ -39,7 +39,9 @@ impl Backlog {
 impl Backlogs {
     /// Adds the events among replies that are about to be delivered, and returns their number.
     pub fn add(&self, replies: &[(RequestId, Reply)]) -> u64 {
-        let (mut streams, mut total) = (None, 0);
+        // The lock is taken only if a reply has events, and then only once.
+        let mut streams = None;
+        let mut total = 0;
         for (stream, reply) in replies {
             if let Reply::Watch(WatchOutput::Events { events, .. }) = reply
                 && let Some(backlog) = streams.get_or_insert_with(|| self.lock()).get(stream)
@@ -70,7 +72,8 @@ mod tests {
 
     #[test]
     fn the_replica_hears_when_the_last_of_a_few_large_events_is_taken() {
-        let (backlogs, stream) = (Backlogs::default(), RequestId(1));
+        let backlogs = Backlogs::default();
+        let stream = RequestId(1);
         let backlog = Arc::clone(backlogs.lock().entry(stream).or_default());
         let add = |bytes| {
             let kv = KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };

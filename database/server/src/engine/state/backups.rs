@@ -31,6 +31,32 @@ struct Seen {
     awaited: Option<Mark>,
 }
 
+impl Seen {
+    /// Takes in the backup's record, at a store with this revision and these users.
+    fn observe(&mut self, record: &Record, store: (Revision, AuthVersion), now: u64) {
+        if self.saved_millis != record.saved_millis {
+            self.saved_millis = record.saved_millis;
+            self.reported_at = now;
+        }
+
+        let (revision, users) = store;
+        let is_reached = |mark: &mut Mark| record.is_complete((mark.revision, users));
+        if let Some(reached) = self.awaited.take_if(is_reached) {
+            self.complete_at = self.complete_at.max(reached.millis);
+        }
+        self.awaited.get_or_insert(Mark { millis: now, revision });
+        if record.is_complete(store) {
+            self.complete_at = now;
+        }
+
+        if record.has_snapshot {
+            self.useless_since = None;
+        } else {
+            self.useless_since.get_or_insert(now);
+        }
+    }
+}
+
 pub struct Backups {
     /// By the id of the line.
     seen: Mutex<BTreeMap<u64, Seen>>,
@@ -62,20 +88,9 @@ impl Backups {
             let lag = if record.is_inherited() { Duration::ZERO } else { self.lag(&record, store, now) };
             let mut all = self.seen();
             let seen = all.entry(record.line).or_default();
-            if seen.saved_millis != record.saved_millis {
-                seen.saved_millis = record.saved_millis;
-                seen.reported_at = now;
-            }
-            let (revision, users) = store;
-            let is_reached = |mark: &mut Mark| record.is_complete((mark.revision, users));
-            if let Some(reached) = seen.awaited.take_if(is_reached) {
-                seen.complete_at = seen.complete_at.max(reached.millis);
-            }
-            seen.awaited.get_or_insert(Mark { millis: now, revision });
-            seen.complete_at = if record.is_complete(store) { now } else { seen.complete_at };
-            seen.useless_since = (!record.has_snapshot).then(|| seen.useless_since.unwrap_or(now));
-            let useless = seen.useless_since.map_or(0, |since| now.saturating_sub(since));
-            (record, lag.max(Duration::from_millis(useless)))
+            seen.observe(&record, store, now);
+            let useless_millis = seen.useless_since.map_or(0, |since| now.saturating_sub(since));
+            (record, lag.max(Duration::from_millis(useless_millis)))
         };
         records.into_iter().map(with_age).collect()
     }

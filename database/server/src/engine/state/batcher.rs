@@ -14,6 +14,7 @@ pub struct Batcher<T> {
 
 #[derive(Debug)]
 struct State<T> {
+    /// The calls of [`Batcher::hold`] that no release has followed yet.
     holders: u32,
     inputs: Vec<T>,
 }

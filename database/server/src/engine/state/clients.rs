@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn each_client_gets_its_answer_once() {
         let clients = Clients::default();
-        let ((first, mut first_answer), (second, mut second_answer)) = (once(), once());
+        let (first, mut first_answer) = once();
+        let (second, mut second_answer) = once();
         clients.register([(RequestId(1), first), (RequestId(2), second)]);
         // Responses to a client that has gone or never came, and second ones, are dropped.
         clients.register([(RequestId(3), once().0)]);
@@ -168,7 +169,8 @@ mod tests {
     #[test]
     fn after_the_end_nobody_waits_in_vain() {
         let clients = Clients::default();
-        let ((early, mut early_answer), (late, mut late_answer)) = (once(), once());
+        let (early, mut early_answer) = once();
+        let (late, mut late_answer) = once();
         clients.register([(RequestId(1), early)]);
         clients.close();
         clients.register([(RequestId(2), late)]);

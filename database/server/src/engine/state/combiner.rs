@@ -170,10 +170,12 @@ impl<T> Combiner<T> {
         queue.idle = false;
         self.progress.set_work(true);
         drop(queue);
+
         let _guard = CloseOnPanic(self);
         let mut active = self.active();
         let Some(Active { worker, batch }) = active.as_mut() else { return false };
         std::mem::swap(batch, &mut self.queue().items);
+
         for round in 1..=ROUNDS_MAX {
             worker.process(batch);
             self.progress.step();
@@ -264,7 +266,9 @@ impl<T> Combiner<T> {
 
     /// A notification is a system call, so a thread that is awake gets none.
     fn wake_thread(&self, mut queue: MutexGuard<'_, Queue<T>>) {
-        if std::mem::replace(&mut queue.thread, ThreadState::Awake) != ThreadState::Awake {
+        let was_asleep = queue.thread != ThreadState::Awake;
+        queue.thread = ThreadState::Awake;
+        if was_asleep {
             drop(queue);
             self.wake.notify_one();
         }
@@ -286,10 +290,12 @@ impl<T> Combiner<T> {
                 queue.idle = false;
                 return None;
             }
+
             // The deadline is not valid while there is a combiner, which wakes this thread for its
             // own.
-            let left = left.filter(|_| queue.idle);
-            queue.thread = ThreadState::Asleep(queue.deadline.filter(|_| queue.idle));
+            let until = if queue.idle { queue.deadline } else { None };
+            let left = if queue.idle { left } else { None };
+            queue.thread = ThreadState::Asleep(until);
             queue = match left {
                 None => self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner),
                 Some(left) => self.wake.wait_timeout(queue, left).unwrap_or_else(PoisonError::into_inner).0,
@@ -324,7 +330,9 @@ impl<T> Drop for CloseOnPanic<'_, T> {
     fn drop(&mut self) {
         if thread::panicking() {
             let mut queue = self.0.queue();
-            (queue.closed, queue.idle, queue.deadline) = (true, true, None);
+            queue.closed = true;
+            queue.idle = true;
+            queue.deadline = None;
             queue.items.clear();
             self.0.progress.set_work(false);
             drop(queue);

@@ -30,8 +30,9 @@ pub struct PublishedDamage(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
-    /// The last report of the replica, and since when it has had damage.
+    /// The last report of the replica.
     report: DamageReport,
+    /// Since when the store has had damage. It is `None` exactly if that report has none.
     since: Option<Instant>,
     unreported: Option<Unreported>,
     failed_reads: Option<FailedReads>,
@@ -64,12 +65,13 @@ impl PublishedDamage {
     /// Replaces the report, and logs what has changed.
     pub fn publish(&self, report: DamageReport, metrics: &Metrics) {
         let mut known = self.lock();
-        let was_damaged = known.since;
+        let damaged_since = known.since;
         let found_at = known.unreported.take().map_or_else(Instant::now, |unreported| unreported.since);
-        known.since = is_damaged(&report).then(|| was_damaged.unwrap_or(found_at));
+        known.since = if is_damaged(&report) { Some(damaged_since.unwrap_or(found_at)) } else { None };
         let before = std::mem::replace(&mut known.report, report.clone());
         metrics.damaged_items.set(signed(known.items()));
         drop(known);
+
         if report.refused > before.refused {
             tracing::error!("refused a committed change, because it depends on a value that is lost");
         }
@@ -84,12 +86,13 @@ impl PublishedDamage {
         if report.replaced > before.replaced {
             tracing::warn!("replaced the damaged store by the snapshot of a sound member");
         }
+
         let is_worse = (report.is_unrepaired && !before.is_unrepaired)
             || (report.damage.lacks_room && !before.damage.lacks_room)
             || (report.damage.lacks_original && !before.damage.lacks_original);
         metrics.repaired_entries.inc_by(report.restored - before.restored);
         metrics.repair_bytes.inc_by(report.fetched_bytes - before.fetched_bytes);
-        match (was_damaged, describe(&report)) {
+        match (damaged_since, describe(&report)) {
             (None, Some(text)) => tracing::warn!("{text}"),
             (Some(_), Some(text)) if is_worse => tracing::error!("{text}"),
             (Some(since), None) => {
@@ -103,7 +106,11 @@ impl PublishedDamage {
     fn note_finding(&self, finding: Option<String>, now: Instant) {
         let mut known = self.lock();
         let since = known.unreported.take().map_or(now, |earlier| earlier.since);
-        known.unreported = finding.filter(|_| known.since.is_none()).map(|error| Unreported { since, error });
+        if let Some(error) = finding
+            && known.since.is_none()
+        {
+            known.unreported = Some(Unreported { since, error });
+        }
     }
 
     /// Notes a read that has waited for a repair in vain.
@@ -142,7 +149,7 @@ impl PublishedDamage {
     /// The damage that is no complaint, because nothing but time can end it.
     pub fn remark(&self) -> Option<String> {
         let report = &self.lock().report;
-        describe(report).filter(|_| is_only_past(report))
+        if is_only_past(report) { describe(report) } else { None }
     }
 }
 
@@ -203,7 +210,11 @@ fn is_only_past(report: &DamageReport) -> bool {
     is_settled && report.damage.newest == 0 && report.stalled_at.is_none()
 }
 
+/// What is damaged and what happens next, for an operator. `None` if nothing is damaged.
 fn describe(report: &DamageReport) -> Option<String> {
+    if !is_damaged(report) {
+        return None;
+    }
     let damage = &report.damage;
     let what = match damage.newest + damage.history {
         0 => "a block of the store is damaged".to_owned(),
@@ -211,9 +222,30 @@ fn describe(report: &DamageReport) -> Option<String> {
         count => format!("the disk has lost {}, and {} more", damage.first, count - 1),
     };
     let stalled = report.stalled_at.map(|entry| format!(", and {entry} waits for that")).unwrap_or_default();
-    let awaits_hold =
-        damage.awaits_hold && damage.newest == 0 && !damage.has_bad_blocks && report.stalled_at.is_none();
-    let next = match (report.is_unrepaired, report.is_last_copy) {
+    let next = next_step(report);
+
+    let has_obstacle = damage.lacks_room || damage.lacks_original || report.is_being_replaced;
+    let is_past = damage.newest == 0 && report.stalled_at.is_none();
+    let advises_compaction = report.is_unrepaired && is_past && !has_obstacle;
+    let held = if advises_compaction && damage.is_history_held && !only_awaits_hold(report) {
+        ". History that is kept for a standby, a backup or a copy of a shard may stay damaged after that, \
+         until it is no longer kept"
+    } else {
+        ""
+    };
+    Some(format!("{what}{stalled}. {next}{held}"))
+}
+
+/// Whether all damage is in history that is compacted, but still kept for another reader.
+fn only_awaits_hold(report: &DamageReport) -> bool {
+    let damage = &report.damage;
+    damage.awaits_hold && damage.newest == 0 && !damage.has_bad_blocks && report.stalled_at.is_none()
+}
+
+/// What the member does about its damage, or what the operator can do. The first fitting arm wins.
+fn next_step(report: &DamageReport) -> &'static str {
+    let damage = &report.damage;
+    match (report.is_unrepaired, report.is_last_copy) {
         _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
         _ if report.is_being_replaced => "The store is being replaced by that of a sound member",
         _ if damage.lacks_original => {
@@ -233,7 +265,7 @@ fn describe(report: &DamageReport) -> Option<String> {
             "That entry may have been acknowledged before the last stop, and its outcome is not known. If the \
              disk cannot give the data back, stop the member and run `synod salvage`"
         }
-        _ if awaits_hold => {
+        _ if only_awaits_hold(report) => {
             "The newest versions are sound. This history is compacted, and kept for a standby, a backup or a \
              copy of a shard. If it is not repaired, start any member that is down, or make its file readable \
              again. Failing that, the damage ends when the history is no longer kept, within an hour"
@@ -282,17 +314,7 @@ fn describe(report: &DamageReport) -> Option<String> {
              a standby. Failing that, overwrite a lost value, delete a lost range of keys as a whole with \
              `synod del --escaped`, or stop the member and run `synod salvage`"
         }
-    };
-    let has_obstacle = damage.lacks_room || damage.lacks_original || report.is_being_replaced;
-    let is_past = damage.newest == 0 && report.stalled_at.is_none();
-    let advises_compaction = report.is_unrepaired && is_past && !has_obstacle;
-    let held = if advises_compaction && damage.is_history_held && !awaits_hold {
-        ". History that is kept for a standby, a backup or a copy of a shard may stay damaged after that, \
-         until it is no longer kept"
-    } else {
-        ""
-    };
-    is_damaged(report).then(|| format!("{what}{stalled}. {next}{held}"))
+    }
 }
 
 #[cfg(test)]

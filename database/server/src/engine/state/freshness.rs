@@ -67,8 +67,10 @@ impl Freshness {
     /// Call this every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
     pub fn tick(&self, now: Instant, pause_max: Duration) {
         let mut current_at = self.current_at();
+        if !self.is_current() {
+            return;
+        }
         match *current_at {
-            _ if !self.is_current() => {}
             Some(last) if now.duration_since(last) > pause_max => self.lose_leader(),
             _ => *current_at = Some(now),
         }
@@ -113,7 +115,8 @@ mod tests {
 
     #[test]
     fn entries_are_as_old_as_the_last_moment_at_which_the_member_was_current() {
-        let (freshness, pause_max) = (Freshness::new(false), Duration::from_secs(60));
+        let freshness = Freshness::new(false);
+        let pause_max = Duration::from_secs(60);
         freshness.tick(Instant::now(), pause_max);
         assert_eq!(freshness.entries_since(), None, "the log may have entries of any age");
         freshness.confirm(freshness.epoch());

@@ -19,6 +19,7 @@ const OBSERVATIONS_MAX: usize = 1_024;
 pub struct Lag {
     /// The sum of all intervals between observations. A process that was suspended has no lag.
     now: Duration,
+    /// The term of the leader's last entry, as of the last observation.
     term: Term,
     lacking: VecDeque<(Index, Duration)>,
 }
@@ -27,7 +28,10 @@ impl Lag {
     /// Compares the ends of the two logs, `elapsed` after the last time.
     pub fn observe(&mut self, elapsed: Duration, own: Index, of_leader: Option<EntryId>) {
         self.now += elapsed;
-        let Some(last) = of_leader else { return self.lacking.clear() };
+        let Some(last) = of_leader else {
+            self.lacking.clear();
+            return;
+        };
         // The last entries of an earlier leader may never come.
         if last.term != self.term {
             self.term = last.term;

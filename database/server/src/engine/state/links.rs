@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_database::detector::Link;
 use synod_machine::{Mono, NodeId};
-use synod_transport::Transport;
+use synod_transport::{LinkState, Transport};
 
 use crate::proto::summary;
 
@@ -18,18 +18,23 @@ pub struct Measurements {
 impl Measurements {
     /// The link to each peer.
     pub fn describe(&self, transport: &Transport) -> Vec<summary::Link> {
-        let describe = |(peer, state): (u64, synod_transport::LinkState)| {
-            let (mut link, measured) = (summary::Link::default(), self.links.get(&NodeId(peer)));
-            (link.peer, link.via) = (peer, state.via.unwrap_or(0));
-            // Members of earlier releases answer only the pings of the transport.
-            let round_trip = measured.and_then(|it| it.round_trip).or(state.round_trip.filter(|_| state.up));
-            link.round_trip_seconds = round_trip.map(|time| time.as_secs_f64());
-            link.phi = measured.and_then(|it| it.phi).map(|phi| phi.value());
-            link.sync_seconds = measured.and_then(|it| it.sync).map(|time| time.as_secs_f64());
-            link.clock_offset_seconds =
-                measured.and_then(|it| it.clock_offset).map(|offset| offset.seconds());
-            link
-        };
-        transport.links().into_iter().map(describe).collect()
+        transport.links().into_iter().map(|(peer, state)| self.describe_link(peer, state)).collect()
+    }
+
+    fn describe_link(&self, peer: u64, state: LinkState) -> summary::Link {
+        let mut link = summary::Link::default();
+        link.peer = peer;
+        link.via = state.via.unwrap_or(0);
+
+        // Members of earlier releases answer only the pings of the transport.
+        let mut round_trip = if state.up { state.round_trip } else { None };
+        if let Some(measured) = self.links.get(&NodeId(peer)) {
+            round_trip = measured.round_trip.or(round_trip);
+            link.phi = measured.phi.map(|phi| phi.value());
+            link.sync_seconds = measured.sync.map(|time| time.as_secs_f64());
+            link.clock_offset_seconds = measured.clock_offset.map(|offset| offset.seconds());
+        }
+        link.round_trip_seconds = round_trip.map(|time| time.as_secs_f64());
+        link
     }
 }

@@ -100,11 +100,10 @@ impl Members {
         let addresses = |(id, urls): (NodeId, Vec<String>)| {
             let configured = config.members.iter().find(|member| member.id == id.0 && member.urls == urls);
             let plain: Vec<String> = urls.iter().filter(|url| peer_url::is_plain(url)).cloned().collect();
+            // A peer that is changing to TLS has URLs which need a certificate, and others.
+            let is_changing_to_tls = !plain.is_empty() && plain.len() < urls.len();
             let addresses = match configured {
-                // A peer that is changing to TLS has URLs which need a certificate, and others.
-                _ if config.peer_tls.is_none() && (1..urls.len()).contains(&plain.len()) => {
-                    peer_url::addresses(&plain)
-                }
+                _ if config.peer_tls.is_none() && is_changing_to_tls => peer_url::addresses(&plain),
                 Some(member) => member.addresses.clone(),
                 None => peer_url::addresses(&urls),
             };
@@ -119,11 +118,12 @@ impl Members {
         let mut plain = BTreeSet::new();
         // A member's first URLs are its newest, and may have an address with the other scheme.
         for url in members.values().flat_map(|urls| urls.iter().rev()) {
-            match peer_url::address(url) {
-                Some(address) if peer_url::is_plain(url) => plain.insert(address),
-                Some(address) => plain.remove(&address),
-                None => false,
-            };
+            let Some(address) = peer_url::address(url) else { continue };
+            if peer_url::is_plain(url) {
+                plain.insert(address);
+            } else {
+                plain.remove(&address);
+            }
         }
         plain
     }

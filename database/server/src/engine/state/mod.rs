@@ -1,6 +1,6 @@
 //! The state that the threads and tasks of a member share.
 
-mod alarms;
+pub mod alarms;
 pub mod backlogs;
 pub mod backups;
 mod batcher;
@@ -74,6 +74,8 @@ const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
 /// Up to this many waiting clients, waking the threads of core and apply costs about as much as a
 /// batch's work. With more, batches are large, and further cores raise the rate.
 const INLINE_CLIENTS_MAX: usize = 128;
+/// While an alarm is raised, compacted history waits for a backup of at most this age.
+const BACKUP_AGE_WITH_ALARM_MAX: Duration = BACKUP_AGE_MAX.checked_div(12).unwrap();
 
 /// The queues of the threads, the waiting clients, and the state that is published for readers.
 pub struct Shared {
@@ -167,9 +169,11 @@ pub struct RaftStatus {
 impl Shared {
     pub fn new(
         views: FjallViews,
-        (metrics, accounts): (Arc<Metrics>, Accounts),
+        metrics: Arc<Metrics>,
+        accounts: Accounts,
         members: Members,
-        (shards, moving): (Shards, Moving),
+        shards: Shards,
+        moving: Moving,
         lives: LivesFile,
         outcomes: OutcomesFile,
         freshness: Freshness,
@@ -291,11 +295,9 @@ impl Shared {
     /// The records of the backups, each with its age.
     pub fn review_backups(&self) -> Result<Vec<(Record, Duration)>, StoreError> {
         let view = self.view()?;
-        Ok(self.backups.review(
-            Record::all(&*view)?,
-            (view.revision(), auth_version_of(&*view)?),
-            unix_millis(),
-        ))
+        let records = Record::all(&*view)?;
+        let store = (view.revision(), auth_version_of(&*view)?);
+        Ok(self.backups.review(records, store, unix_millis()))
     }
 
     /// The last reports of the backups' writers, each with the time since it came.
@@ -307,7 +309,7 @@ impl Shared {
     /// Whether compacted history may wait for a backup. It counts towards the quota, so a backup
     /// that is stuck must not keep it.
     pub fn may_hold_history(&self, record: &Record) -> bool {
-        let limit = if self.alarms.is_any_raised() { BACKUP_AGE_MAX / 12 } else { BACKUP_AGE_MAX };
+        let limit = if self.alarms.is_any_raised() { BACKUP_AGE_WITH_ALARM_MAX } else { BACKUP_AGE_MAX };
         self.backups.lag(record, (self.store.revision(), record.users), unix_millis()) <= limit
     }
 

@@ -20,7 +20,7 @@ pub struct Moving {
     is_fenced: AtomicBool,
     /// Its revisions are only kept up to date during a move.
     pub progress: watch::Sender<Progress>,
-    /// The same state, for those who need not wake with each revision.
+    /// The state within `progress`, for those who need not wake with each revision.
     pub state: watch::Sender<Arc<MoveState>>,
     pub source: Etcd,
     pub saved_copy: SavedFile,
@@ -73,14 +73,17 @@ impl Moving {
     /// The first thing that keeps this cluster from following its source. A cluster that leads
     /// serves its clients whatever becomes of the way back, so only a rival counts then.
     pub fn problem(&self) -> Option<String> {
-        let state = self.is_active().then(|| Arc::clone(&self.state.borrow()))?;
+        if !self.is_active() {
+            return None;
+        }
+        let state = Arc::clone(&self.state.borrow());
         if matches!(state.phase.at_rest(), Phase::Leading) {
             return state.rival().map(str::to_owned);
         }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
         // The notes of a copy tell its progress.
         let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying) && !state.has_fallen_behind();
-        let note = state.notes.values().next().filter(|_| !has_progress).cloned();
+        let note = if has_progress { None } else { state.notes.values().next().cloned() };
         state.parting().map(str::to_owned).or(unreachable).or(note)
     }
 
@@ -96,7 +99,8 @@ impl Moving {
             self.source.follow(state, replica.auth().version().enabled);
             self.state.send_replace(Arc::clone(state));
         }
-        let (revision, compacted) = (replica.revision(), replica.compacted());
+        let revision = replica.revision();
+        let compacted = replica.compacted();
         self.progress.send_replace(Progress { state: Arc::clone(state), revision, compacted });
         if state.phase != Phase::Idle {
             self.is_active.store(state.phase.is_under_way(), Ordering::Release);

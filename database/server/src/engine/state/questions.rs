@@ -15,10 +15,38 @@ pub const ANSWER_FRAME: u8 = 0xfd;
 /// The most questions that a member works on, and that wait for it. It refuses further ones.
 pub const QUESTIONS_MAX: usize = 16;
 
-/// The caller's last applied entry, its compacted revision, and the revision of the hash.
-pub type Point = (u64, (Revision, Revision));
-/// An id, the point, and the keys.
-pub type Question = (u64, (Point, SpanSet));
+/// The state of the store that a hash is about.
+#[derive(Clone, Copy)]
+pub struct Point {
+    /// The caller's last applied entry. A member answers once it has applied that too.
+    pub applied: u64,
+    /// The caller's compacted revision.
+    pub compacted: Revision,
+    /// The revision of the hash.
+    pub revision: Revision,
+}
+
+/// Asks for the sum of the hashes of some keys.
+pub struct Question {
+    /// A random number, which the answers repeat.
+    pub id: u64,
+    pub point: Point,
+    pub keys: SpanSet,
+}
+
+impl Question {
+    pub fn into_frame(self) -> Bytes {
+        let Point { applied, compacted, revision } = self.point;
+        (QUESTION_FRAME, (self.id, ((applied, (compacted, revision)), self.keys))).to_bytes()
+    }
+
+    /// Decodes what follows the first byte of a frame.
+    fn from_bytes(bytes: Bytes) -> Option<Question> {
+        let (id, ((applied, (compacted, revision)), keys)) = Codec::from_bytes(bytes)?;
+        Some(Question { id, point: Point { applied, compacted, revision }, keys })
+    }
+}
+
 /// `None` while the member works; then the sum, unless the member lacks the keys or revisions.
 pub type Answer = Option<Option<u64>>;
 

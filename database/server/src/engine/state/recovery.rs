@@ -28,8 +28,15 @@ pub struct Recovery {
     is_recovering: AtomicBool,
     /// Locked while the next start is being prepared.
     must_restart: Mutex<bool>,
-    /// The peers' last standings, with the time when each was heard.
-    standings: Mutex<BTreeMap<NodeId, (Option<Standing>, Instant)>>,
+    standings: Mutex<BTreeMap<NodeId, Heard>>,
+}
+
+/// A peer's last report of its standing.
+#[derive(Clone)]
+pub struct Heard {
+    /// `None` from a version that has no standings.
+    pub standing: Option<Standing>,
+    pub at: Instant,
 }
 
 impl Recovery {
@@ -49,10 +56,10 @@ impl Recovery {
 
     /// Records a peer's standing. A version without one is sound, or it would have ended.
     pub fn hear(&self, peer: NodeId, standing: Option<Standing>) {
-        self.standings().insert(peer, (standing, Instant::now()));
+        self.standings().insert(peer, Heard { standing, at: Instant::now() });
     }
 
-    pub fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Option<Standing>, Instant)>> {
+    pub fn standings(&self) -> MutexGuard<'_, BTreeMap<NodeId, Heard>> {
         self.standings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -60,7 +67,8 @@ impl Recovery {
 impl Shared {
     /// The member's present state, for the guard.
     pub fn situation(&self) -> Situation {
-        let (raft, mut situation) = (self.raft_status(), Situation::default());
+        let raft = self.raft_status();
+        let mut situation = Situation::default();
         situation.records = raft.durable_records;
         situation.last = raft.last;
         situation.committed = Index(raft.committed).max(raft.committed_at_start);

@@ -63,7 +63,10 @@ struct Failures {
 impl Retries {
     /// Notes the result of an attempt that has ended `now`.
     pub fn note<T>(&self, work: Work, result: &Result<T, impl Display>, now: Instant) {
-        let Err(error) = result else { return self.forget(work) };
+        let Err(error) = result else {
+            self.forget(work);
+            return;
+        };
         let mut failing = self.lock();
         let first_at = failing.get(&work).map_or(now, |failures| failures.first_at);
         failing.insert(work, Failures { first_at, last_at: now, last_error: error.to_string() });

@@ -146,11 +146,14 @@ impl Scrubs {
 impl Shared {
     /// The damage of the store in words, if the engine or the replica knows of any.
     pub fn known_damage(&self) -> Option<String> {
-        let reported = self.damage.complaint().or_else(|| self.damage.remark());
-        let found = || self.store.views.damage().map(|error| error.to_string());
+        if let Some(reported) = self.damage.complaint().or_else(|| self.damage.remark()) {
+            return Some(reported);
+        }
+        if let Some(found) = self.store.views.damage() {
+            return Some(found.to_string());
+        }
         // The report says nothing during the first moments of a repair.
-        let recent = || (!self.damage.report().damage.is_none()).then(|| "a repair is under way".to_owned());
-        reported.or_else(found).or_else(recent)
+        if self.damage.report().damage.is_none() { None } else { Some("a repair is under way".to_owned()) }
     }
 }
 

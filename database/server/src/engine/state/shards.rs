@@ -124,6 +124,7 @@ impl HeldView {
         self.ranges().into_iter().map(|range| Ok(count(range)?.count)).sum()
     }
 }
+
 /// The store's revisions during the last [`RATE_PERIOD`], the oldest first.
 #[derive(Default)]
 pub struct PastRevisions(Mutex<VecDeque<(Instant, Revision)>>);

@@ -83,10 +83,12 @@ impl Space {
             self.measure_files(data_dir, views);
             fuller = measure();
         }
+
         let disk = fuller.unwrap_or_default();
         self.disk.send_if_modified(|published| {
             *published = disk;
-            let has_changed = self.is_full.swap(disk.is_full(), Ordering::Release) != disk.is_full();
+            let was_full = self.is_full.swap(disk.is_full(), Ordering::Release);
+            let has_changed = was_full != disk.is_full();
             if has_changed && let Some(shortage) = describe_shortage(disk) {
                 tracing::warn!("the disk is nearly full: {shortage}");
             }

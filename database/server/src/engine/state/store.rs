@@ -28,18 +28,30 @@ pub struct PublishedStore {
     pub space: Arc<Space>,
     /// A permit for each snapshot that is being sent: it keeps what its view shows.
     pub snapshots: Arc<Semaphore>,
-    /// One permit.
+    /// It has one permit, so that defragmentations run one at a time.
     pub defragmentation: Arc<Semaphore>,
     /// Counts calls of [`PublishedStore::publish`].
     published: AtomicU64,
     revision: AtomicI64,
     compacted: AtomicI64,
     size_bytes: AtomicU64,
-    /// The newest view, with the value of `published` before it was taken.
-    view: Arc<RwLock<Option<(u64, HeldView)>>>,
-    /// Counts at old revisions, which all views with these held keys share. A count is derived from
-    /// that of a wider range, whose other keys may be gone after a move.
-    count_cache: RwLock<(Option<Arc<SpanSet>>, Arc<CountCache>)>,
+    view: Arc<RwLock<Option<NewestView>>>,
+    count_cache: RwLock<SharedCounts>,
+}
+
+/// The view that readers share until more is published.
+struct NewestView {
+    /// The value of [`PublishedStore::published`] before the view was taken.
+    published: u64,
+    view: HeldView,
+}
+
+/// Counts at old revisions, which all views with these held keys share. A count is derived from
+/// that of a wider range, whose other keys may be gone after a move.
+#[derive(Default)]
+struct SharedCounts {
+    held: Option<Arc<SpanSet>>,
+    cache: Arc<CountCache>,
 }
 
 impl PublishedStore {
@@ -67,24 +79,28 @@ impl PublishedStore {
     /// When the engine cannot be read.
     pub fn held_view(&self, shards: &Shards) -> Result<HeldView, StoreError> {
         let published = self.published.load(Ordering::Acquire);
-        let is_new = |newest: &&(u64, HeldView)| newest.0 >= published;
-        if let Some((_, view)) =
-            self.view.read().unwrap_or_else(PoisonError::into_inner).as_ref().filter(is_new)
+        if let Some(newest) = &*self.view.read().unwrap_or_else(PoisonError::into_inner)
+            && newest.published >= published
         {
-            return Ok(view.clone());
+            return Ok(newest.view.clone());
         }
+
+        // Another reader may have taken a view between the two locks.
         let mut newest = self.view.write().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, view)) = newest.as_ref().filter(is_new) {
-            return Ok(view.clone());
+        if let Some(newest) = &*newest
+            && newest.published >= published
+        {
+            return Ok(newest.view.clone());
         }
+
         let mut counts = self.count_cache.write().unwrap_or_else(PoisonError::into_inner);
-        let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&counts.1));
+        let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&counts.cache));
         let mut view = shards.with_held_keys(view)?;
-        if view.held != counts.0 {
-            *counts = (view.held.clone(), Arc::default());
-            view.view = Arc::new(View::clone(&view.view).with_count_cache(Arc::clone(&counts.1)));
+        if view.held != counts.held {
+            *counts = SharedCounts { held: view.held.clone(), cache: Arc::default() };
+            view.view = Arc::new(View::clone(&view.view).with_count_cache(Arc::clone(&counts.cache)));
         }
-        *newest = Some((published, view.clone()));
+        *newest = Some(NewestView { published, view: view.clone() });
         Ok(view)
     }
 
@@ -113,7 +129,8 @@ impl PublishedStore {
     pub fn usage(&self) -> Usage {
         let size = self.size_bytes.load(Ordering::Relaxed);
         let mut usage = Usage::new(size & !IS_COUNTING, self.revision(), self.compacted());
-        (usage.disk, usage.is_counting) = (*self.space.disk.borrow(), size & IS_COUNTING != 0);
+        usage.disk = *self.space.disk.borrow();
+        usage.is_counting = size & IS_COUNTING != 0;
         usage
     }
 
@@ -129,8 +146,10 @@ impl PublishedStore {
         metrics: Arc<Metrics>,
         data_dir: &Path,
     ) -> impl FnOnce() -> Result<(), KvError> + use<> {
-        let (views, view) = (self.views.clone(), Arc::clone(&self.view));
-        let (space, data_dir) = (Arc::clone(&self.space), data_dir.to_owned());
+        let views = self.views.clone();
+        let view = Arc::clone(&self.view);
+        let space = Arc::clone(&self.space);
+        let data_dir = data_dir.to_owned();
         move || {
             let began = Instant::now();
             metrics.defragmenting.set(1);
@@ -154,7 +173,7 @@ impl PublishedStore {
     }
 }
 
-fn drop_view(view: &RwLock<Option<(u64, HeldView)>>) {
+fn drop_view(view: &RwLock<Option<NewestView>>) {
     let taken = view.write().unwrap_or_else(PoisonError::into_inner).take();
     // Removing its files takes time, so the lock is released first.
     drop(taken);

@@ -25,7 +25,9 @@ impl Writers {
     /// Adds its silence to each state.
     pub fn review(&self, states: Vec<WriterState>, now: Instant) -> Vec<Writer> {
         let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|writer, seen| states.iter().any(|it| it.writer == *writer && it.serial == seen.serial));
+        all.retain(|writer, seen| {
+            states.iter().any(|state| state.writer == *writer && state.serial == seen.serial)
+        });
         let with_silence = |state: WriterState| {
             let seen = all.entry(state.writer).or_insert(Seen { serial: state.serial, at: now });
             Writer {

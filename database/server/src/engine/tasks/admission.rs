@@ -40,7 +40,8 @@ impl Admission {
         if frame.first() != Some(&PROGRESS_FRAME) {
             return false;
         }
-        let (peer, mut bytes) = (NodeId(peer), frame.slice(1..));
+        let peer = NodeId(peer);
+        let mut bytes = frame.slice(1..);
         if let Some(sighting) = Sighting::decode(&mut bytes) {
             // Versions that cannot recover send none.
             let standing = Standing::decode(&mut bytes);
@@ -55,15 +56,16 @@ impl Admission {
         let situation = self.shared.situation();
         let verdict = {
             let guard = &mut self.shared.lives.record().guard;
-            let pair = (NodeId(self.config.member_id), NodeId(peer));
             // Such a peer knows no incarnations, and admits the member when it has been upgraded.
             let standing = guard.standing(&situation);
             let is_news = standing.condition == Condition::Sound && standing.incarnation.0 == 0;
-            is_news.then(|| guard.accused(pair, Mismatch::OtherDirectory, &situation))
+            if !is_news {
+                return;
+            }
+            let pair = (NodeId(self.config.member_id), NodeId(peer));
+            guard.accused(pair, Mismatch::OtherDirectory, &situation)
         };
-        if let Some(verdict) = verdict {
-            let _ = self.follow(NodeId(peer), verdict);
-        }
+        let _ = self.follow(NodeId(peer), verdict);
     }
 
     /// Does what a verdict demands. The error is the reason for refusing the peer.
@@ -127,22 +129,25 @@ fn save_life_of(shared: &Shared, peer: NodeId) {
 
 impl Greeter for Admission {
     fn greet(&self, peer: u64) -> Bytes {
-        let (peer, situation) = (NodeId(peer), self.shared.situation());
+        let peer = NodeId(peer);
+        let situation = self.shared.situation();
         let (published, roster) =
             self.shared.members.with_peers(|peers| (peers.directory(peer), peers.roster()));
         self.shared.lives.record().guard.greet(peer, published, roster, &situation).to_bytes()
     }
 
     fn judge(&self, id: u64, mut greeting: Bytes) -> Result<(), String> {
-        let (peer, Shared { members, lives, recovery, .. }) = (NodeId(id), &*self.shared);
+        let peer = NodeId(id);
+        let Shared { members, lives, recovery, .. } = &*self.shared;
         let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
         let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
         if !is_member && !members.learn(greeting.roster.clone()) {
             // The transport refuses it as unknown.
             return Ok(());
         }
-        let (published, situation) =
-            (members.with_peers(|peers| peers.directory(peer)), self.shared.situation());
+
+        let published = members.with_peers(|peers| peers.directory(peer));
+        let situation = self.shared.situation();
         let pair = (NodeId(self.config.member_id), peer);
         let verdict = lives.record().guard.meet(pair, published, &greeting, &situation);
         if verdict != Verdict::Foreign {
@@ -162,11 +167,14 @@ impl Greeter for Admission {
 /// stops.
 pub async fn note_progress(handle: MemberHandle) {
     let shared = &handle.shared;
-    let (mut sent, mut noted, mut has_failed) = (Bytes::new(), None, false);
+    let mut sent = Bytes::new();
+    let mut noted = None;
+    let mut has_failed = false;
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
         crate::ticks::next(NOTE_PROGRESS_EVERY).await;
-        let (status, situation) = (shared.raft_status(), shared.situation());
+        let status = shared.raft_status();
+        let situation = shared.situation();
         let (present, standing, sightings) = {
             let mut record = shared.lives.record();
             record.committed = record.committed.max(status.last_committed);
@@ -178,24 +186,23 @@ pub async fn note_progress(handle: MemberHandle) {
                 guard.lives.sightings().clone(),
             )
         };
+
         let frame = (PROGRESS_FRAME, (present, standing)).to_bytes();
-        if std::mem::replace(&mut sent, frame.clone()) != frame
-            && let Some(transport) = handle.transport.upgrade()
-        {
-            let peers = shared.members.with_peers(|peers| peers.members());
-            for peer in peers.keys().filter(|peer| transport.is_greeted(peer.0)) {
-                // The next greeting makes up for a frame that is lost.
-                let _ = transport.send(peer.0, frame.clone());
-            }
+        if frame != sent {
+            send_to_greeted_peers(&handle, &frame);
+            sent = frame;
         }
+
         if let Some(saved) = saving.take_if(|saving| saving.is_finished())
             && let Ok(Err(error)) = saved.await
         {
             noted = None;
-            if !std::mem::replace(&mut has_failed, true) {
+            if !has_failed {
+                has_failed = true;
                 tracing::warn!(%error, "cannot note the commit index: after a crash clients may have to wait for a leader");
             }
         }
+
         let peers: Vec<NodeId> = sightings.keys().copied().collect();
         let progress = Some((status.last_committed, status.durable_records, sightings));
         if saving.is_none() && (noted != progress || shared.outcomes.is_unsaved()) {
@@ -203,11 +210,22 @@ pub async fn note_progress(handle: MemberHandle) {
             let shared = Arc::clone(shared);
             saving = Some(tokio::task::spawn_blocking(move || {
                 // A peer that has recovered is in a life that no greeting has recorded.
-                peers.into_iter().for_each(|peer| save_life_of(&shared, peer));
+                for peer in peers {
+                    save_life_of(&shared, peer);
+                }
                 let result = shared.lives.save_recent().and(shared.outcomes.save());
                 shared.retries.note(Work::Progress, &result, Instant::now());
                 result
             }));
         }
+    }
+}
+
+fn send_to_greeted_peers(handle: &MemberHandle, frame: &Bytes) {
+    let Some(transport) = handle.transport.upgrade() else { return };
+    let peers = handle.shared.members.with_peers(|peers| peers.members());
+    for peer in peers.keys().filter(|peer| transport.is_greeted(peer.0)) {
+        // The next greeting makes up for a frame that is lost.
+        let _ = transport.send(peer.0, frame.clone());
     }
 }

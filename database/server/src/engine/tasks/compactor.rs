@@ -24,6 +24,8 @@ pub enum AutoCompaction {
 
 /// How often [`AutoCompaction::Periodic`] records the newest revision.
 const RECORDS_PER_PERIOD: u32 = 10;
+/// It does not record more often than this, however short its period is.
+const RECORD_EVERY_MIN: Duration = Duration::from_millis(100);
 /// [`AutoCompaction::Periodic`] compacts once in its period, but at least this often, as in etcd.
 const PERIODIC_EVERY_MAX: Duration = Duration::from_secs(3600);
 /// How often [`AutoCompaction::Revisions`] compacts, as in etcd.
@@ -34,7 +36,7 @@ pub async fn auto_compact(handle: MemberHandle, mode: AutoCompaction) {
     let every = match mode {
         AutoCompaction::Off => return,
         AutoCompaction::Periodic(period) => {
-            (period.min(PERIODIC_EVERY_MAX) / RECORDS_PER_PERIOD).max(Duration::from_millis(100))
+            (period.min(PERIODIC_EVERY_MAX) / RECORDS_PER_PERIOD).max(RECORD_EVERY_MIN)
         }
         AutoCompaction::Revisions(_) => REVISIONS_EVERY,
     };
@@ -99,7 +101,8 @@ mod tests {
 
     /// The minutes and revisions of the compactions of a store that gets one revision a minute.
     fn compactions(period_minutes: u64, minutes: i64) -> Vec<(i64, Revision)> {
-        let (mut schedule, began) = (Schedule::default(), Instant::now());
+        let mut schedule = Schedule::default();
+        let began = Instant::now();
         let compaction = |minute: i64| {
             let now = began + Duration::from_secs(60 * minute.unsigned_abs());
             let target = schedule.target(Duration::from_secs(60 * period_minutes), now, minute + 1);

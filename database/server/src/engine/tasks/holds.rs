@@ -48,7 +48,8 @@ impl Holds {
                     tracing::info!(revision, "compacted history is no longer kept for {purpose}: {reason}");
                 }
             } else if shared.view().is_ok_and(|view| hold.is_gone_in(&*view)) {
-                if !std::mem::replace(&mut seen.is_loss_logged, true) {
+                if !seen.is_loss_logged {
+                    seen.is_loss_logged = true;
                     let cause = "it has run short of room, has lost it to damage, or has got its store from \
                                  another member";
                     tracing::info!(

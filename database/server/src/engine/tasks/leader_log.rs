@@ -25,7 +25,7 @@ pub async fn run(handle: MemberHandle) {
             tracing::warn!(
                 "there is no leader{before}: changes wait until a majority of the members is connected"
             );
-            drop(leaders.wait_for(Option::is_some).await);
+            let _ = leaders.wait_for(Option::is_some).await;
         }
         let leader = *leaders.borrow_and_update();
         let Some(id) = leader else { continue };
@@ -39,6 +39,6 @@ pub async fn run(handle: MemberHandle) {
             tracing::info!("{id:x} became leader at term {}", handle.shared.raft_status().term);
         }
         last = leader;
-        drop(leaders.wait_for(|now| *now != leader).await);
+        let _ = leaders.wait_for(|now| *now != leader).await;
     }
 }

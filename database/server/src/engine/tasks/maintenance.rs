@@ -1,6 +1,7 @@
 //! Drives the member's [maintenance](synod_database::maintenance), which decides about alarms,
-//! comparisons, the votes of founders and the store's format. This task gives it the published state
-//! and the time, passes its commands to the core, hashes on a thread of its own, and logs the alarms.
+//! comparisons, the votes of founders and the store's format. This task gives it the published
+//! state and the time, passes its commands to the core, hashes on a thread of its own, and logs the
+//! alarms.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use super::store_format;
 use crate::engine::background;
 use crate::engine::handle::MemberHandle;
+use crate::engine::state::alarms::Refusal;
 use crate::engine::state::clients::ClientResponse;
 
 /// How often replicas are compared by default.
@@ -25,9 +27,9 @@ pub const COMPARE_EVERY: Duration = synod_database::maintenance::COMPARE_EVERY;
 
 /// The end of an action.
 enum Ended {
-    Request(Purpose, bool),
+    Request { purpose: Purpose, has_succeeded: bool },
     Hash(Option<Hashes>),
-    Conversion(bool),
+    Conversion { has_succeeded: bool },
 }
 
 /// The member's task, which runs until it stops. Call this before the member serves clients: the
@@ -43,20 +45,30 @@ pub fn run(handle: MemberHandle, convert_after: Option<Duration>) -> impl Future
 }
 
 async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
-    let (shared, alarms, began) = (&*handle.shared, &handle.shared.alarms, Instant::now());
-    let (mut changes, mut interval) = (alarms.facts.subscribe(), alarms.compare_every.subscribe());
-    let (mut refusals, mut leaders) = (alarms.refusals.subscribe(), shared.leader.subscribe());
-    let mut disk = shared.store.space.disk.subscribe();
+    let shared = &*handle.shared;
+    let alarms = &shared.alarms;
+    let began = Instant::now();
     let now = || Mono::from_start(began.elapsed());
-    let (mut logged, mut refused) = (Arc::<Facts>::default(), Vec::new());
+
+    let mut changes = alarms.facts.subscribe();
+    let mut interval = alarms.compare_every.subscribe();
+    let mut refusals = alarms.refusals.subscribe();
+    let mut leaders = shared.leader.subscribe();
+    let mut disk = shared.store.space.disk.subscribe();
+
+    let mut logged = Arc::<Facts>::default();
+    // The refused clients wait for as long as the alarm is being raised.
+    let mut refused = Vec::new();
     let mut under_way: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
     loop {
-        for (usage, client) in alarms.take_refusals() {
+        for Refusal { usage, hold } in alarms.take_refusals() {
             maintenance.refused(usage);
-            refused.push(client);
+            refused.push(hold);
         }
         let facts = Arc::clone(&changes.borrow_and_update());
-        log_changes(&handle, std::mem::replace(&mut logged, Arc::clone(&facts)).cluster(), facts.cluster());
+        log_changes(&handle, logged.cluster(), facts.cluster());
+        logged = Arc::clone(&facts);
+
         maintenance.set_compare_every(*interval.borrow_and_update());
         maintenance.set_has_older_peer(shared.raft_status().has_older_peer);
         let leader = leaders.borrow_and_update().map(NodeId);
@@ -68,7 +80,9 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
                 Action::Hash(job) => under_way.push(hash(&handle, job).map(Ended::Hash).boxed()),
                 Action::EndWatches => shared.clients.end_watches(),
                 Action::ConvertStore => {
-                    under_way.push(store_format::convert(shared).map(Ended::Conversion).boxed());
+                    let conversion = store_format::convert(shared);
+                    under_way
+                        .push(conversion.map(|has_succeeded| Ended::Conversion { has_succeeded }).boxed());
                 }
                 other => panic!("expected an action that this server knows, found {other:?}"),
             }
@@ -76,13 +90,16 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
         if !maintenance.is_raising() {
             refused.clear();
         }
+
         let deadline = maintenance.deadline().map(|at| began + at.since_start());
         tokio::select! {
             Some(ended) = under_way.next() => match ended {
-                Ended::Request(purpose, has_succeeded) => maintenance.answered(now(), purpose, has_succeeded),
+                Ended::Request { purpose, has_succeeded } => {
+                    maintenance.answered(now(), purpose, has_succeeded);
+                }
                 Ended::Hash(hashes) => maintenance.hashed(now(), hashes),
-                Ended::Conversion(true) => {}
-                Ended::Conversion(false) => maintenance.conversion_failed(now()),
+                Ended::Conversion { has_succeeded: true } => {}
+                Ended::Conversion { has_succeeded: false } => maintenance.conversion_failed(now()),
             },
             _ = changes.changed() => {}
             _ = interval.changed() => {}
@@ -102,7 +119,7 @@ async fn request(handle: &MemberHandle, purpose: Purpose, command: Command) -> E
     if let Err(error) = &result {
         tracing::debug!(?purpose, %error, "a command of the member's maintenance has failed");
     }
-    Ended::Request(purpose, result.is_ok())
+    Ended::Request { purpose, has_succeeded: result.is_ok() }
 }
 
 async fn hash(handle: &MemberHandle, job: HashJob) -> Option<Hashes> {

@@ -21,8 +21,10 @@ const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Follows the members until the member stops.
 pub async fn run(handle: MemberHandle) {
-    let (members, me) = (&handle.shared.members, NodeId(handle.config.member_id));
-    let (mut changes, mut reported) = (members.state.subscribe(), members.removal_reported.subscribe());
+    let members = &handle.shared.members;
+    let me = NodeId(handle.config.member_id);
+    let mut changes = members.state.subscribe();
+    let mut reported = members.removal_reported.subscribe();
 
     let mut saved = None;
     let mut has_failed = false;
@@ -43,6 +45,7 @@ pub async fn run(handle: MemberHandle) {
         if let Some(list) = &state.list {
             handle.shared.lives.record().guard.forget(|id| list.is_former(id));
         }
+
         let mut membership = handle.describe_members();
         if is_removed {
             membership.members.retain(|member| member.id != me.0);
@@ -61,12 +64,14 @@ pub async fn run(handle: MemberHandle) {
             _ => {}
         }
         has_failed = result.is_err();
+
         if is_removed {
             // Start scripts wait for these words of etcd.
             tracing::warn!("the member has been permanently removed from the cluster");
             tokio::time::sleep(FAREWELL).await;
             let path = handle.config.data_dir.clone();
-            return handle.shared.fail(StartError::Removed { path }.to_string());
+            handle.shared.fail(StartError::Removed { path }.to_string());
+            return;
         }
         tokio::select! {
             _ = changes.changed() => {}

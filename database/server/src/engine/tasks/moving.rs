@@ -18,12 +18,14 @@ pub async fn run(handle: MemberHandle) {
 
 /// Logs when a standby fences this cluster, and when that ends.
 async fn report_fences(handle: &MemberHandle) {
-    let (shared, mut states) = (&handle.shared, handle.shared.moving.state.subscribe());
+    let shared = &handle.shared;
+    let mut states = shared.moving.state.subscribe();
     loop {
-        drop(states.wait_for(|state| state.is_fenced()).await);
+        let _ = states.wait_for(|state| state.is_fenced()).await;
         shared.metrics.move_fenced.set(1);
         tracing::warn!(revision = shared.store.revision(), "{FENCED}");
-        drop(states.wait_for(|state| !state.is_fenced()).await);
+
+        let _ = states.wait_for(|state| !state.is_fenced()).await;
         shared.metrics.move_fenced.set(0);
         tracing::info!(revision = shared.store.revision(), "the fence is lifted, and this cluster leads");
     }
@@ -32,16 +34,16 @@ async fn report_fences(handle: &MemberHandle) {
 async fn take_part(handle: &MemberHandle) {
     let moving = &handle.shared.moving;
     if !moving.is_active() {
-        drop(moving.state.subscribe().wait_for(|state| state.phase != Phase::Idle).await);
+        let _ = moving.state.subscribe().wait_for(|state| state.phase != Phase::Idle).await;
     }
+
     let measure = async {
         if moving.source.options().members.is_empty() {
             // As the leader it would stop all others. But the rest of the log may finish the move.
             handle.shared.freshness.first_confirmation().await;
             if moving.is_active() {
-                handle
-                    .shared
-                    .fail("the cluster follows another one: start this member with --follow".to_owned());
+                let reason = "the cluster follows another one: start this member with --follow";
+                handle.shared.fail(reason.to_owned());
             }
         }
         loop {
@@ -56,6 +58,7 @@ async fn take_part(handle: &MemberHandle) {
         () = measure => {}
         () = tend_saved_copy(handle) => {}
     }
+
     handle.shared.metrics.move_lag.set(0);
     if moving.source.is_standby() && !moving.source.options().members.is_empty() {
         Box::pin(lead(handle)).await;
@@ -63,15 +66,16 @@ async fn take_part(handle: &MemberHandle) {
 }
 
 async fn tend_saved_copy(handle: &MemberHandle) {
-    drop(handle.shared.moving.state.subscribe().wait_for(|state| state.is_standby).await);
+    let _ = handle.shared.moving.state.subscribe().wait_for(|state| state.is_standby).await;
     Box::pin(moving::tend_saved_copy(&MoveHost(handle))).await;
 }
 
 async fn lead(handle: &MemberHandle) {
-    let (host, me) = (MoveHost(handle), Some(handle.config.member_id));
+    let host = MoveHost(handle);
+    let me = Some(handle.config.member_id);
     let mut leaders = handle.shared.leader.subscribe();
     loop {
-        drop(leaders.wait_for(|leader| *leader == me).await);
+        let _ = leaders.wait_for(|leader| *leader == me).await;
         tokio::select! {
             biased;
             // Another member may have led in between.
@@ -83,17 +87,22 @@ async fn lead(handle: &MemberHandle) {
 
 /// Logs each change until the move is finished. Stops a member whose flags do not fit its cluster.
 async fn report(handle: &MemberHandle) {
-    let (shared, mut before) = (&handle.shared, Arc::<MoveState>::default());
-    let (mut progress, mut states) = (shared.moving.progress.subscribe(), shared.moving.state.subscribe());
+    let shared = &handle.shared;
+    let mut before = Arc::<MoveState>::default();
+    let mut progress = shared.moving.progress.subscribe();
+    let mut states = shared.moving.state.subscribe();
     loop {
-        let (state, revision) = (Arc::clone(&states.borrow_and_update()), shared.store.revision());
+        let state = Arc::clone(&states.borrow_and_update());
+        let revision = shared.store.revision();
         if state.phase != before.phase {
             tracing::info!(phase = %state.phase, revision, "the move has a new phase");
         }
-        for (topic, text) in state.notes.iter().filter(|(topic, text)| before.notes.get(*topic) != Some(text))
-        {
-            tracing::info!(topic, "the move: {text}");
+        for (topic, text) in &state.notes {
+            if before.notes.get(topic) != Some(text) {
+                tracing::info!(topic, "the move: {text}");
+            }
         }
+
         shared.metrics.move_phase.set(state.phase as i64);
         shared.metrics.move_notes.set(state.notes.len() as i64);
         shared.metrics.move_equal_at.set(state.equal.map_or(0, |(_, at)| signed(at)));
@@ -101,13 +110,15 @@ async fn report(handle: &MemberHandle) {
         if state.phase == Phase::Finished {
             return;
         }
+
         before = state;
-        let has_own_keys = progress.wait_for(|it| it.state.phase == Phase::Idle && it.revision > 1);
+        let has_own_keys = progress.wait_for(|now| now.state.phase == Phase::Idle && now.revision > 1);
         tokio::select! {
             _ = states.changed() => {}
             _ = has_own_keys, if before.phase == Phase::Idle => {
                 let advice = "remove that flag, or start all members with empty directories";
-                return shared.fail(format!("--follow needs a new cluster, and this one has keys of its own: {advice}"));
+                shared.fail(format!("--follow needs a new cluster, and this one has keys of its own: {advice}"));
+                return;
             }
         }
     }

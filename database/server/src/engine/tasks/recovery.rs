@@ -16,17 +16,21 @@ const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
 
 /// Ends this member's recovery when it has caught up, and logs advice, until the member stops.
 pub async fn run(handle: MemberHandle) {
-    let (shared, mut leaders) = (&handle.shared, handle.shared.leader.subscribe());
-    let (mut advised, mut since, mut is_logged) = (None, Instant::now(), false);
+    let shared = &handle.shared;
+    let mut leaders = shared.leader.subscribe();
+    let mut advised = None;
+    let mut advised_since = Instant::now();
+    let mut is_logged = false;
     if shared.recovery.is_recovering() {
         tracing::warn!("{RECOVERING}");
     }
     loop {
         shared.metrics.is_recovering.set(shared.recovery.is_recovering().into());
         if advised.is_none() && !shared.recovery.is_recovering() {
-            drop(leaders.wait_for(Option::is_none).await);
+            let _ = leaders.wait_for(Option::is_none).await;
         }
         tokio::time::sleep(CHECK_EVERY).await;
+
         if shared.recovery.is_recovering()
             && let Some(barrier) = shared.raft_status().recovered_at
         {
@@ -34,13 +38,19 @@ pub async fn run(handle: MemberHandle) {
         }
         if shared.raft_status().has_restored_log {
             let shared = Arc::clone(shared);
-            return drop(tokio::task::spawn_blocking(move || restart_with_vote(&shared)).await);
+            let _ = tokio::task::spawn_blocking(move || restart_with_vote(&shared)).await;
+            return;
         }
+
         let advice = handle.advice();
         if advice != advised {
-            (advised, since, is_logged) = (advice, Instant::now(), false);
+            advised = advice;
+            advised_since = Instant::now();
+            is_logged = false;
         }
-        if let Some(advice) = advised.as_ref().filter(|_| !is_logged && since.elapsed() >= ADVICE_SETTLES_IN)
+        if let Some(advice) = &advised
+            && !is_logged
+            && advised_since.elapsed() >= ADVICE_SETTLES_IN
         {
             tracing::error!("{advice}");
             is_logged = true;

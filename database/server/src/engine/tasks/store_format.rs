@@ -26,7 +26,10 @@ pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option
         }
         (StoreFormat::Kept, false) | (_, true) => None,
         // After a failure it is tried again as a conversion, which reports the cause.
-        _ if is_new => views.separate_values().err().map(|_| Duration::ZERO),
+        _ if is_new => match views.separate_values() {
+            Ok(()) => None,
+            Err(_) => Some(Duration::ZERO),
+        },
         (StoreFormat::Newest, false) => Some(Duration::ZERO),
         (StoreFormat::Automatic, false) => {
             tracing::info!(

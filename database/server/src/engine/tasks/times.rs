@@ -24,12 +24,16 @@ const WARN_EVERY: Duration = Duration::from_secs(600);
 /// The member's task. `is_founding` says that the cluster is new, so that nobody needs a way back
 /// to an older version, which could not read the marks.
 pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
-    let (shared, mut ticks) = (&handle.shared, interval(MARK_EVERY));
+    let shared = &handle.shared;
+    let mut ticks = interval(MARK_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut upgraded_at, mut warned) = (Instant::now(), BTreeMap::new());
+    let mut upgraded_at = Instant::now();
+    let mut warned = BTreeMap::new();
     let mut holds = Holds::default();
     // A refused entry is proposed again at the next tick.
-    let propose = async |change| drop(handle.command(Command::Propose(change)).await);
+    let propose = async |change| {
+        let _ = handle.command(Command::Propose(change)).await;
+    };
     loop {
         ticks.tick().await;
         if shared.raft_status().has_older_peer {
@@ -43,6 +47,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
             warned.clear();
             continue;
         }
+
         for (record, age) in &backups {
             log(record, *age, &mut warned);
             if record.holds_history && !shared.may_hold_history(record) {
@@ -50,6 +55,7 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
             }
         }
         holds.review(&handle).await;
+
         let Ok((last, _)) = shared.view().and_then(|view| times::split(&*view, |_| true, 0)) else {
             continue;
         };
@@ -58,8 +64,10 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
             RevisionTimes::Automatic => is_in_use || is_founding || upgraded_at.elapsed() > CONVERT_AFTER,
             mode => mode == RevisionTimes::On,
         };
-        let (revision, millis) = (shared.store.revision(), unix_millis());
-        if is_on && last.is_none_or(|it| it.revision < revision) && millis > PLAUSIBLE_MILLIS_MIN {
+        let revision = shared.store.revision();
+        let millis = unix_millis();
+        let lacks_mark = last.is_none_or(|mark| mark.revision < revision);
+        if is_on && lacks_mark && millis > PLAUSIBLE_MILLIS_MIN {
             propose(Change::Time(Some(Mark { millis, revision }))).await;
         } else if !is_on && last.is_some() {
             propose(Change::Time(None)).await;
@@ -70,7 +78,9 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
 /// `warned` has the time of the last warning about each line.
 fn log(Record { line, target, saved, .. }: &Record, age: Duration, warned: &mut BTreeMap<u64, Instant>) {
     if age <= BACKUP_AGE_MAX {
-        warned.remove(line).inspect(|_| tracing::info!(backup = ?target, "the backup is current again"));
+        if warned.remove(line).is_some() {
+            tracing::info!(backup = ?target, "the backup is current again");
+        }
     } else if warned.get(line).is_none_or(|at| at.elapsed() > WARN_EVERY) {
         warned.insert(*line, Instant::now());
         tracing::warn!(

@@ -9,21 +9,24 @@ use crate::engine::state::members::MembersState;
 
 /// Shows the votes in the metrics, and logs those that have moved between two states.
 pub(crate) fn report(handle: &MemberHandle, before: &MembersState, now: &MembersState) {
-    let (config, metrics) = (&*handle.config, &handle.shared.metrics);
-    let (voters, observers) = (now.voters(config), now.observers());
+    let config = &*handle.config;
+    let metrics = &handle.shared.metrics;
+    let voters = now.voters(config);
+    let observers = now.observers();
     metrics.is_observer.set(observers.contains(&NodeId(config.member_id)).into());
     metrics.voters.set(voters.len() as i64);
     metrics.observers.set(observers.len() as i64);
     metrics.votes_moved.inc_by(before.observers().intersection(&voters).count() as u64);
-    let describe = |ids: &BTreeSet<NodeId>, voters: BTreeSet<NodeId>| {
-        let members: Vec<String> = ids.intersection(&voters).map(|id| now.describe(config, id.0)).collect();
-        Some(members.join(", ")).filter(|members| !members.is_empty())
-    };
-    let from = describe(&observers, before.voters(config));
-    let shards = handle.shared.shards.state();
+
     let givers = &observers & &before.voters(config);
+    let takers = &before.observers() & &voters;
+    let describe = |ids: &BTreeSet<NodeId>| {
+        let members: Vec<String> = ids.iter().map(|id| now.describe(config, id.0)).collect();
+        if members.is_empty() { None } else { Some(members.join(", ")) }
+    };
+    let shards = handle.shared.shards.state();
     let are_away = givers.iter().all(|id| shards.outlook.summary.away_seconds.contains_key(&id.0));
-    match (from, describe(&before.observers(), voters)) {
+    match (describe(&givers), describe(&takers)) {
         (Some(from), Some(to)) if are_away => {
             tracing::info!("the vote of {from} moves to {to}, because the voter is announced as away")
         }

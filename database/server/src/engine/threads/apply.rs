@@ -55,7 +55,7 @@ pub struct Applier {
     published: raft::Index,
     /// Whether the last report of the replica had damage.
     is_damaged: bool,
-    /// The versions of the members and of the shard map as of that entry.
+    /// The versions of the members and of the shard map as of the entry `published`.
     layout: Option<(u64, raft::Index)>,
     data_dir: PathBuf,
     began: Instant,
@@ -71,7 +71,8 @@ pub struct Applier {
 /// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
 /// With `has_large_reads` a small answer of another member may let such a read go on.
 pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     jobs.iter().all(|job| {
         let Job::Apply { entries, .. } = job else {
             count += 1;
@@ -169,20 +170,26 @@ impl Applier {
     fn publish(&mut self, changes: bool, began: Instant) {
         let replica = &mut self.replica;
         self.shared.store.set_size(replica.usage());
+
         // A repair changes the store too, and applies the entries that have waited for it.
         let is_damaged = replica.is_damaged();
-        let repairs = std::mem::replace(&mut self.is_damaged, is_damaged) || is_damaged;
+        let repairs = self.is_damaged || is_damaged;
+        self.is_damaged = is_damaged;
         let changes = changes || repairs;
         if !changes && !replica.is_divided() {
             return;
         }
-        let (shared, applied) = (&self.shared, replica.point().index);
-        let changes = std::mem::replace(&mut self.published, applied) != applied || changes;
+
+        let shared = &self.shared;
+        let applied = replica.point().index;
+        let changes = changes || self.published != applied;
+        self.published = applied;
         if changes {
             shared.store.publish(replica.revision(), replica.compacted());
             shared.outcomes.follow(replica.outcomes());
             let layout = Some((replica.members_changed(), replica.shard_map().version));
-            if std::mem::replace(&mut self.layout, layout) != layout {
+            if self.layout != layout {
+                self.layout = layout;
                 shared.outcomes.set_only_copy(replica.has_only_copy());
             }
             shared.alarms.publish(replica);
@@ -200,7 +207,9 @@ impl Applier {
             publish_damage(replica, shared, &self.data_dir);
         }
         self.reporter.follow(replica, shared, began);
-        let (tally, took) = (replica.take_tally(), began.elapsed());
+
+        let tally = replica.take_tally();
+        let took = began.elapsed();
         if changes {
             self.meter.applied(&tally, took);
         }
@@ -208,18 +217,26 @@ impl Applier {
         if took > SLOW_BATCH {
             self.slow_at = Some(began);
         }
-        self.out.done.iter().for_each(|done| self.meter.done(done, took));
+        for done in &self.out.done {
+            self.meter.done(done, took);
+        }
         if tally.promotions > 0 && shared.raft_status().role == raft::Role::Leader {
             shared.metrics.promotions.inc_by(signed(tally.promotions));
         }
     }
 
     fn set_persisting(&mut self, is_persisting: bool) {
-        self.persisting_since = is_persisting.then(|| self.persisting_since.unwrap_or_else(Instant::now));
-        let lags = self.persisting_since.is_some_and(|since| since.elapsed() > ENGINE_LAGS_AFTER);
-        self.slow_at.take_if(|at| at.elapsed() > SLOW_FOR);
-        self.shared
-            .set_engine_lags(lags || self.slow_at.is_some() || self.shared.store.views.is_backlogged());
+        if is_persisting {
+            self.persisting_since.get_or_insert_with(Instant::now);
+        } else {
+            self.persisting_since = None;
+        }
+        let persists_slowly = self.persisting_since.is_some_and(|since| since.elapsed() > ENGINE_LAGS_AFTER);
+        if self.slow_at.is_some_and(|at| at.elapsed() > SLOW_FOR) {
+            self.slow_at = None;
+        }
+        let lags = persists_slowly || self.slow_at.is_some() || self.shared.store.views.is_backlogged();
+        self.shared.set_engine_lags(lags);
     }
 }
 
@@ -241,8 +258,11 @@ impl QueueWorker for Applier {
         let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
         let swept = self.replica.limit_sweep(self.sweep_pace.next_step());
         self.has_idle_work = self.replica.idle(self.now(), &mut self.out);
-        swept.inspect(|changes| self.sweep_pace.add_step(*changes, began.elapsed()));
+        if let Some(changes) = swept {
+            self.sweep_pace.add_step(changes, began.elapsed());
+        }
         self.publish(false, began);
+
         let replica = &mut self.replica;
         self.shared.metrics.compacted_versions.inc_by(replica.take_swept_versions());
         if self.meter.is_compacting() {
@@ -354,7 +374,8 @@ mod tests {
 
     #[test]
     fn only_reads_of_single_keys_are_gathered_on_the_thread_of_the_core() {
-        let (id, consistency) = (synod_machine::RequestId(1), synod_database::Consistency::Linearizable);
+        let id = synod_machine::RequestId(1);
+        let consistency = synod_database::Consistency::Linearizable;
         let request = |range| RangeRequest { range, ..RangeRequest::default() };
         let read = |range| [Job::Read { id, query: Query::Range(request(range)), consistency }];
         assert!(is_quick(&read(KeyRange::key("k")), false));

@@ -117,7 +117,10 @@ impl Core {
             CoreInput::Done(done) => self.step(Input::Done(done)),
             CoreInput::Work(job) => self.jobs.push(job),
             CoreInput::Inspect => self.shared.inspection.log.answer(LogView::of(&self.node, self.now())),
-            CoreInput::Successor(answer) => _ = answer.send(self.node.successor(self.now())),
+            CoreInput::Successor(answer) => {
+                // The asker may have gone.
+                let _ = answer.send(self.node.successor(self.now()));
+            }
             CoreInput::Unfit(is_unfit) => self.node.set_unfit(is_unfit),
             CoreInput::RecordState => self.record(None, Vec::new()),
         }
@@ -133,7 +136,9 @@ impl Core {
         let mut waiters = Vec::with_capacity(batch.len());
         let mut commands = Vec::with_capacity(batch.len());
         for (ClientCommand { command, waiter }, id) in batch.drain(..).zip(first..) {
-            waiters.extend(waiter.map(|waiter| (RequestId(id), waiter)));
+            if let Some(waiter) = waiter {
+                waiters.push((RequestId(id), waiter));
+            }
             commands.push(command);
         }
         // They are registered before the step, since another thread may respond at once.
@@ -252,15 +257,14 @@ impl Core {
         }
     }
 
-    /// Keys that are in memory would only be read twice.
+    /// Reads the keys of entries ahead, but only from a slow disk: those in memory would only be
+    /// read twice.
     fn read_ahead(&mut self, entries: &[raft::Entry]) {
         if self.shared.store.views.has_slow_reads() {
             let views = self.shared.store.views.clone();
             let start = || ReadAhead::start(move |key| views.read_ahead(key));
-            self.shared
-                .metrics
-                .read_ahead_keys
-                .inc_by(self.read_ahead.get_or_insert_with(start).add(entries));
+            let queued = self.read_ahead.get_or_insert_with(start).add(entries);
+            self.shared.metrics.read_ahead_keys.inc_by(queued);
         }
     }
 
@@ -270,7 +274,9 @@ impl Core {
                 self.leads = leader == Some(self.me);
                 let previous = self.shared.raft_status().leader;
                 self.shared.update_raft_status(|raft| {
-                    (raft.role, raft.term, raft.leader) = (role, term.0, leader);
+                    raft.role = role;
+                    raft.term = term.0;
+                    raft.leader = leader;
                 });
                 if leader.is_some() && leader != previous {
                     self.shared.metrics.leader_changes.inc();
@@ -303,6 +309,7 @@ impl Core {
         if !writes_here {
             self.flush_writes(Combiner::enqueue);
         }
+
         self.outbox.flush(&self.network);
         if let Some(since) = self.leading_since.take() {
             self.shared.metrics.leader_log_seconds.inc_by(since.elapsed().as_secs_f64());
@@ -342,12 +349,17 @@ impl Core {
                 "expected a commit index of at least {}, found {index}",
                 raft.committed
             );
-            (raft.committed, raft.applied) = (index.0, node.applied().0);
-            (raft.last_committed, raft.durable_records) = (last_committed, self.runner.durable().0);
-            (raft.last, raft.recovered_at) = (node.raft().log().last(), self.node.recovered_at());
+            raft.committed = index.0;
+            raft.applied = node.applied().0;
+            raft.last_committed = last_committed;
+            raft.durable_records = self.runner.durable().0;
+            raft.last = node.raft().log().last();
+            raft.recovered_at = node.recovered_at();
             raft.log_note = Some(synod_database::guard::LogNote::of(node, raft.durable_records));
-            (raft.has_older_peer, raft.has_restored_log) = (node.has_older_peer(), node.has_restored_log());
-            (raft.kept_entries, raft.kept_bytes) = (node.kept_entries(), node.raft().log().bytes() as u64);
+            raft.has_older_peer = node.has_older_peer();
+            raft.has_restored_log = node.has_restored_log();
+            raft.kept_entries = node.kept_entries();
+            raft.kept_bytes = node.raft().log().bytes() as u64;
         });
     }
 

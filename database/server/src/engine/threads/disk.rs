@@ -78,6 +78,7 @@ impl Disk {
                 DiskWork::Forget { before } => forget = Some(before),
             }
         }
+
         if let Some(last) = last {
             let began = Instant::now();
             self.log.sync()?;
@@ -90,6 +91,7 @@ impl Disk {
             self.shared.inspection.syncs.add(now, took);
             self.shared.submit([CoreInput::Durable(last)]);
         }
+
         if let Some(before) = forget {
             let next = self.log.next_number().0;
             assert!(before.0 <= next, "expected to forget records before {next} at most, found {before:?}");
@@ -119,7 +121,8 @@ impl QueueWorker for Disk {
     }
 
     fn run_timers(&mut self) {
-        if self.settle_at.take_if(|at| *at <= Instant::now()).is_some() {
+        if self.settle_at.is_some_and(|at| at <= Instant::now()) {
+            self.settle_at = None;
             self.unless_failed(|disk| disk.log.settle());
         }
     }
@@ -131,7 +134,10 @@ impl QueueWorker for Disk {
     fn close(self: Box<Self>) -> Result<(), String> {
         let Disk { log, failure, shared, .. } = *self;
         shared.update_raft_status(|raft| raft.records_at_close = records_of(&log));
-        failure.map_or_else(|| log.close(), Err).map_err(|error| error.to_string())
+        match failure {
+            Some(failure) => Err(failure.to_string()),
+            None => log.close().map_err(|error| error.to_string()),
+        }
     }
 }
 

@@ -43,7 +43,7 @@ pub trait FrameSender {
     /// Queues the frame of a message; `false` when it was dropped.
     fn queue(&self, id: SendId, to: NodeId, frame: Bytes) -> bool;
 
-    /// The same for a frame that may overtake others.
+    /// Queues a frame that may overtake others; `false` when it was dropped.
     fn queue_urgent(&self, id: SendId, to: NodeId, frame: Bytes) -> bool {
         self.queue(id, to, frame)
     }
@@ -83,9 +83,15 @@ impl FrameSender for Network {
     }
 }
 
-/// Term, previous entry, number of entries and commit index. They determine an append,
-/// because a leader never changes an entry of its log.
-type AppendName = (raft::Term, raft::EntryId, usize, raft::Index);
+/// What determines an append. The number of its entries is enough, because a leader never changes
+/// an entry of its log.
+#[derive(PartialEq, Eq)]
+struct AppendName {
+    term: raft::Term,
+    previous: raft::EntryId,
+    entries: usize,
+    commit: raft::Index,
+}
 
 #[derive(Default)]
 pub struct Outbox {
@@ -156,10 +162,14 @@ impl Outbox {
     fn encode(&mut self, message: &Message) -> Bytes {
         let mut name = None;
         if let Message::Raft(raft::Message::Append { term, previous, entries, commit }) = message {
-            name = Some((*term, *previous, entries.len(), *commit));
-            if let Some((_, frame)) = self.last_append.as_ref().filter(|(last, _)| Some(*last) == name) {
+            let this =
+                AppendName { term: *term, previous: *previous, entries: entries.len(), commit: *commit };
+            if let Some((last, frame)) = &self.last_append
+                && *last == this
+            {
                 return frame.clone();
             }
+            name = Some(this);
             // A buffer that grows step by step is copied at each step.
             self.scratch.reserve(entries.iter().map(raft::Entry::bytes).sum::<usize>() + HEAD_BYTES);
         }
@@ -182,7 +192,8 @@ impl Outbox {
     pub fn flush(&mut self, sender: &impl FrameSender) {
         self.last_append = None;
         for (id, peer) in &mut self.peers {
-            if std::mem::take(&mut peer.is_queued) {
+            if peer.is_queued {
+                peer.is_queued = false;
                 sender.flush(*id);
             }
         }

@@ -32,7 +32,11 @@ impl ReadAhead {
         let owner = Arc::downgrade(&keys);
         let run = move || {
             let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
-            std::iter::from_fn(next).take_while(|_| owner.strong_count() > 0).for_each(|key| read(&key));
+            while let Some(key) = next()
+                && owner.strong_count() > 0
+            {
+                read(&key);
+            }
         };
         let start = |_| thread::Builder::new().name("synod-read".to_owned()).spawn(run.clone()).ok();
         Self { keys: Some(keys), threads: (0..THREADS).filter_map(start).collect() }
@@ -40,14 +44,18 @@ impl ReadAhead {
 
     /// Queues the keys of each entry up to its first range, without waiting. Returns their number.
     pub fn add(&self, entries: &[Entry]) -> u64 {
-        let (Some(keys), mut queued) = (&self.keys, 0) else { return 0 };
+        let Some(keys) = &self.keys else { return 0 };
+        let mut queued = 0;
         for envelope in entries.iter().filter_map(Envelope::of) {
-            let (Some(operation), mut last) = (envelope.change.operation(), None) else { continue };
+            let Some(operation) = envelope.change.operation() else { continue };
+            let mut last = None;
             operation.all_keys(&mut |key| {
                 // A transaction of Kubernetes names its key three times.
-                let is_new = last.replace(key.clone()).as_ref() != Some(key);
-                queued +=
-                    u64::from(is_new && key.len() <= KEY_BYTES_MAX && keys.try_send(key[..].into()).is_ok());
+                let is_new = last.as_ref() != Some(key);
+                last = Some(key.clone());
+                if is_new && key.len() <= KEY_BYTES_MAX && keys.try_send(key[..].into()).is_ok() {
+                    queued += 1;
+                }
                 true
             });
         }
@@ -59,7 +67,9 @@ impl Drop for ReadAhead {
     fn drop(&mut self) {
         self.keys = None;
         // The threads keep the store's directory locked.
-        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+        for thread in self.threads.drain(..) {
+            let _ = thread.join();
+        }
     }
 }
 
@@ -78,7 +88,8 @@ mod tests {
     fn update(number: usize) -> Entry {
         let put = PutRequest { key: number.to_string().into(), ..PutRequest::default() };
         let get = RangeRequest { range: KeyRange::key(put.key.clone()), ..RangeRequest::default() };
-        let (success, failure) = (vec![RequestOp::Put(put)], vec![RequestOp::Range(get)]);
+        let success = vec![RequestOp::Put(put)];
+        let failure = vec![RequestOp::Range(get)];
         let change = Change::Store(Operation::Txn(TxnRequest { compare: Vec::new(), success, failure }));
         let payload = Payload::Command(Envelope::new((NodeId(1), 1, 1), 1, change).encode());
         Entry { term: Term(1), index: Index(1), payload }
@@ -87,7 +98,8 @@ mod tests {
     // Guarantee (store): Several keys are read ahead at once, and consensus never waits for them.
     #[test]
     fn a_disk_that_hangs_gets_a_read_from_each_thread_and_only_fills_the_queue() {
-        let ((begin, begun), disk) = (mpsc::channel(), Arc::new(RwLock::new(())));
+        let (begin, begun) = mpsc::channel();
+        let disk = Arc::new(RwLock::new(()));
         let reader = Arc::clone(&disk);
         let mut ahead = ReadAhead::start(move |key| drop((begin.send(key.to_vec()), reader.read())));
         let hang = disk.write().unwrap();

@@ -160,7 +160,8 @@ impl<'a> Pass<'a> {
     fn count_complete_pass(&self) {
         let metrics = &self.shared.metrics;
         let PassReport { findings: damaged, read_bytes: bytes, .. } = self.report;
-        if damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0 {
+        let is_news = damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0;
+        if is_news {
             tracing::info!(damaged, bytes, "the scrubber has read all files");
         }
         metrics.scrub_last_findings.set(crate::metrics::signed(damaged));

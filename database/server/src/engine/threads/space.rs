@@ -21,12 +21,17 @@ const PAUSE_WHILE_FULL: Duration = Duration::from_millis(200);
 
 /// Runs until the sender of `ended` is dropped.
 pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
-    let (reserve, space) = (Reserve::of(data_dir), &store.space);
-    let (mut upkeep_at, mut compacted, mut has_warned) = (Instant::now(), store.compacted(), false);
+    let reserve = Reserve::of(data_dir);
+    let space = &store.space;
+    let mut upkeep_at = Instant::now();
+    let mut compacted = store.compacted();
+    let mut has_warned = false;
     loop {
         let spare_bytes = space.measure_disk(data_dir, &store.views);
         // The reserve waits until the store needs it. Whatever fills the disk would take it too.
-        let has_compacted = std::mem::replace(&mut compacted, store.compacted()) != compacted;
+        let compacted_before = compacted;
+        compacted = store.compacted();
+        let has_compacted = compacted != compacted_before;
         if space.is_full() {
             let is_stuck = store.views.trouble().is_some();
             if has_compacted || is_stuck {
@@ -34,6 +39,7 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
             }
             reserve.balance_inodes(is_stuck);
         }
+
         if upkeep_at <= Instant::now() {
             upkeep_at = Instant::now() + UPKEEP_EVERY;
             store.release_files();
@@ -41,11 +47,13 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
             space.check_mounts(data_dir);
             reserve.balance_inodes(false);
             if let Err(error) = reserve.keep()
-                && !std::mem::replace(&mut has_warned, true)
+                && !has_warned
             {
+                has_warned = true;
                 tracing::warn!(%error, "cannot keep a reserve on the disk: free some space if it gets full");
             }
         }
+
         let disk = *space.disk.borrow();
         let pause = if disk.is_full() { PAUSE_WHILE_FULL } else { time_to_fill(disk, spare_bytes) };
         if ended.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {

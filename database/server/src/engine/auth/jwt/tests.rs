@@ -98,7 +98,8 @@ fn an_expired_token_is_worth_nothing() {
 // Guarantee (users): A signed token for a Kerberos ticket ends with the ticket.
 #[test]
 fn a_token_ends_with_its_ticket_or_its_own_lifetime() {
-    let (keys, now) = (Keys::new(), Duration::from_secs(now()));
+    let keys = Keys::new();
+    let now = Duration::from_secs(now());
     for (ttl, end, is_valid) in [(now, now * 2, true), (now, now, false), (Duration::ZERO, now * 2, false)] {
         let jwt = Jwt::load(&JwtFiles { ttl, ..keys.private("HS512", "a secret") }).unwrap();
         assert_eq!(jwt.verify(jwt.sign_until("ann", 1, end).unwrap().as_bytes()).is_some(), is_valid);
@@ -150,7 +151,8 @@ fn a_shared_secret_needs_no_public_key_and_ignores_one() {
 fn the_times_in_tokens_of_other_issuers_count_as_in_etcd() {
     let keys = Keys::new();
     let jwt = Jwt::load(&keys.private("HS256", "a secret")).unwrap();
-    let (past, future) = (json!(now() - 1), json!(now() + 3_600));
+    let past = json!(now() - 1);
+    let future = json!(now() + 3_600);
     let cases = [
         ("exp", &future, true),
         ("exp", &json!(0), true),
@@ -175,7 +177,8 @@ fn the_times_in_tokens_of_other_issuers_count_as_in_etcd() {
 #[test]
 fn rsa_keys_may_have_up_to_8192_bits() {
     let keys = Keys::new();
-    let (small, large) = (include_str!("rsa2048.pem"), include_str!("rsa8192.pem"));
+    let small = include_str!("rsa2048.pem");
+    let large = include_str!("rsa8192.pem");
     for (method, key) in [("RS256", small), ("PS512", small), ("RS512", large), ("PS256", large)] {
         let jwt = Jwt::load(&keys.private(method, key)).unwrap();
         let token = jwt.sign("ann", 1).unwrap();

@@ -62,7 +62,8 @@ async fn soon<T>(future: impl Future<Output = T>) -> T {
 // Guarantee (node): A member whose transport has lost a task stops with the reason.
 #[tokio::test]
 async fn a_panic_in_the_transport_stops_the_member() {
-    let (_log, data) = (set_default(PanicsAt("not of this version")), tempfile::tempdir().unwrap());
+    let _log = set_default(PanicsAt("not of this version"));
+    let data = tempfile::tempdir().unwrap();
     let member = Member::start(config(data.path()), Arc::default(), &Handle::current()).unwrap();
     let mut peer = Config::new(7, 2, vec![([127, 0, 0, 1], 0).into()]);
     peer.peers = vec![PeerAddresses { id: 1, addresses: vec![member.transport.local_addresses()[0].into()] }];
@@ -77,7 +78,8 @@ async fn a_panic_in_the_transport_stops_the_member() {
 // Guarantee (node): A member that can no longer accept clients stops with the reason.
 #[tokio::test]
 async fn a_panic_of_a_listener_stops_the_member() {
-    let (_log, data) = (set_default(PanicsAt("too many connections")), tempfile::tempdir().unwrap());
+    let _log = set_default(PanicsAt("too many connections"));
+    let data = tempfile::tempdir().unwrap();
     let mut edge = http::Options::default();
     edge.limits.connections_max = 0;
     let clients = vec![(([127, 0, 0, 1], 0).into(), None)];
@@ -103,7 +105,8 @@ async fn a_panic_of_a_thread_or_of_a_task_stops_the_member() {
 
 #[tokio::test]
 async fn the_watchdog_reports_a_stall_before_it_logs_it() {
-    let (_log, data) = (set_default(PanicsAt("has not prepared")), tempfile::tempdir().unwrap());
+    let _log = set_default(PanicsAt("has not prepared"));
+    let data = tempfile::tempdir().unwrap();
     let mut member = Member::start(config(data.path()), Arc::default(), &Handle::current()).unwrap();
     // The test takes the place of the member's own watchdog.
     member.threads.monitors.drain(..).map(|(_, own)| own).for_each(|own| own.join().unwrap());

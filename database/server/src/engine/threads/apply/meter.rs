@@ -27,11 +27,18 @@ pub struct Meter {
     slow_lines: Throttle,
     /// When the compaction was applied whose history is being removed.
     compacting_since: Option<Instant>,
-    /// Snapshots for other members: when each began, and whether its last chunk was read.
-    sending: BTreeMap<NodeId, (Instant, bool)>,
+    /// The snapshots for other members, by their receivers.
+    sending: BTreeMap<NodeId, Departure>,
     receiving: Option<Arrival>,
     /// When the first decision about each proposal was made, by sequence number.
     deciding: BTreeMap<u64, Instant>,
+}
+
+/// A snapshot that is being sent.
+struct Departure {
+    began: Instant,
+    /// Whether its last chunk was read.
+    is_read: bool,
 }
 
 /// A snapshot that is arriving.
@@ -44,7 +51,8 @@ struct Arrival {
 
 impl Arrival {
     fn report(&self, now: Instant, what: &str) {
-        let (from, took) = (format!("{:x}", self.from.0), now - self.began);
+        let from = format!("{:x}", self.from.0);
+        let took = now - self.began;
         tracing::info!(from, bytes = self.bytes, ?took, "{what}");
     }
 }
@@ -66,11 +74,11 @@ impl Meter {
     pub fn begin(&mut self, job: &Job, now: Instant) {
         match job {
             Job::Snapshot(raft::Job::Read { peer, .. }) => {
-                self.sending.entry(*peer).or_insert((now, false));
+                self.sending.entry(*peer).or_insert(Departure { began: now, is_read: false });
                 self.metrics.snapshots_sent.set_running(peer.0, true);
             }
             Job::Snapshot(raft::Job::Release { peer }) => {
-                if let Some((began, is_read)) = self.sending.remove(peer) {
+                if let Some(Departure { began, is_read }) = self.sending.remove(peer) {
                     if is_read {
                         tracing::info!(to = format!("{:x}", peer.0), "sent database snapshot");
                     }
@@ -108,10 +116,10 @@ impl Meter {
             }
             Done::Applied(applied) => {
                 if !self.deciding.is_empty() {
-                    for since in
-                        applied.sequences.iter().filter_map(|sequence| self.deciding.remove(sequence))
-                    {
-                        self.metrics.decision_seconds.observe(since.elapsed().as_secs_f64());
+                    for sequence in &applied.sequences {
+                        if let Some(since) = self.deciding.remove(sequence) {
+                            self.metrics.decision_seconds.observe(since.elapsed().as_secs_f64());
+                        }
                     }
                 }
                 for (_, ttl) in &applied.leases {
@@ -124,7 +132,9 @@ impl Meter {
                 }
             }
             Done::Snapshot(raft::Done::Read { peer, chunk, .. }) => {
-                self.sending.entry(*peer).and_modify(|(_, is_read)| *is_read = chunk.next.is_none());
+                if let Some(departure) = self.sending.get_mut(peer) {
+                    departure.is_read = chunk.next.is_none();
+                }
             }
             Done::Snapshot(raft::Done::Installed { next: None, .. }) => {
                 // The job with the last chunk makes the new store durable.
@@ -145,10 +155,8 @@ impl Meter {
         if took > self.slow_apply {
             metrics.slow_applies.inc();
             if let Some(skipped) = self.slow_lines.admit(Instant::now()) {
-                let counts =
-                    Tally::OPERATIONS.iter().zip(tally.operations.map(|[failed, done]| failed + done));
-                let counts = counts.filter(|(_, count)| *count > 0).map(|(name, n)| format!("{n} {name}"));
-                let (operations, took) = (Vec::from_iter(counts).join(", "), format!("{took:.1?}"));
+                let operations = describe_operations(tally);
+                let took = format!("{took:.1?}");
                 // Programs search the log for etcd's phrase.
                 let message = "a batch of entries was slow (apply request took too long)";
                 tracing::warn!(took, operations, skipped, "{message}");
@@ -179,7 +187,7 @@ impl Meter {
         if let Some(step) = step {
             self.metrics.compaction_step_millis.observe(step.as_secs_f64() * 1e3);
         }
-        if let Some(began) = self.compacting_since.take_if(|_| is_finished) {
+        if is_finished && let Some(began) = self.compacting_since.take() {
             let took = began.elapsed();
             tracing::info!(?took, "finished scheduled compaction");
             self.metrics.compaction_millis.observe(took.as_secs_f64() * 1e3);
@@ -202,6 +210,19 @@ impl Meter {
     }
 }
 
+/// Lists the operations of a batch by kind, each with its count.
+fn describe_operations(tally: &Tally) -> String {
+    let mut parts = Vec::new();
+    for (name, [failed, done]) in Tally::OPERATIONS.iter().zip(tally.operations) {
+        let count = failed + done;
+        if count > 0 {
+            parts.push(format!("{count} {name}"));
+        }
+    }
+    parts.join(", ")
+}
+
+/// Counts the end of a transfer. `took` is `None` if it has failed.
 fn end(metrics: &SnapshotMetrics, peer: NodeId, took: Option<Duration>) {
     metrics.set_running(peer.0, false);
     metrics.count(peer.0, took);
@@ -218,7 +239,8 @@ mod tests {
         let metrics = Arc::new(Metrics::new());
         let mut meter = Meter::new(Arc::clone(&metrics), Duration::MAX);
         let has = |line: &str| assert!(metrics.expose().lines().any(|found| found == line), "{line}");
-        let (peer, point) = (NodeId(0xa), raft::SnapshotMeta::default());
+        let peer = NodeId(0xa);
+        let point = raft::SnapshotMeta::default();
         let chunk = raft::Chunk { cursor: Bytes::new(), next: None, data: Bytes::new() };
         let mut work = |job, done: Option<raft::Done>| {
             meter.begin(&Job::Snapshot(job), Instant::now());

@@ -11,26 +11,45 @@ use synod_machine::NodeId;
 use crate::engine::state::shards::ShardsOutlook;
 use crate::proto::summary::{self, Outlook};
 
+/// What the loss of one zone would do.
+#[derive(Default)]
+struct Exposure {
+    /// The shards that would lack a majority of running replicas.
+    stopped: u32,
+    /// The shards that would have no running replica at all.
+    lost: u32,
+}
+
 pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
-    let (shards, zones) = (&replica.shard_map().shards, replica.zones());
-    let (mut lost, mut behind, mut summary) = (BTreeSet::new(), BTreeSet::new(), Outlook::default());
-    // For each zone, the shards that its loss would stop, and those that it would take altogether.
-    let mut exposed = BTreeMap::<_, (u32, u32)>::new();
+    let shards = &replica.shard_map().shards;
+    let zones = replica.zones();
+    let mut lost = BTreeSet::new();
+    let mut behind = BTreeSet::new();
+    let mut exposures = BTreeMap::<_, Exposure>::new();
     for (rank, shard) in shards.iter().enumerate() {
+        // The zone of each running replica. A member without a zone is a zone by itself.
         let mut running = Vec::new();
         for id in &shard.replicas {
             let condition = replica.condition_for(*id, rank);
-            behind.extend(matches!(condition, Condition::Behind | Condition::Lacking).then_some(id.0));
-            running.extend((condition <= Condition::Behind).then(|| zones.get(id).ok_or(id)));
+            if matches!(condition, Condition::Behind | Condition::Lacking) {
+                behind.insert(id.0);
+            }
+            if condition <= Condition::Behind {
+                running.push(zones.get(id).ok_or(id));
+            }
         }
         for zone in BTreeSet::from_iter(shard.replicas.iter().map(|id| zones.get(id).ok_or(id))) {
-            let (left, counts) =
-                (running.iter().filter(|other| **other != zone).count(), exposed.entry(zone).or_default());
-            *counts =
-                (counts.0 + u32::from(left * 2 <= shard.replicas.len()), counts.1 + u32::from(left == 0));
+            let left = running.iter().filter(|other| **other != zone).count();
+            let exposure = exposures.entry(zone).or_default();
+            exposure.stopped += u32::from(left * 2 <= shard.replicas.len());
+            exposure.lost += u32::from(left == 0);
         }
-        lost.extend(replica.is_lost(rank).then_some(rank));
+        if replica.is_lost(rank) {
+            lost.insert(rank);
+        }
     }
+
+    let mut summary = Outlook::default();
     summary.behind.extend(behind);
     summary.is_cut_off = replica.is_cut_off();
     if !zones.is_empty() {
@@ -42,20 +61,23 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
         }
         summary.stopped_by_zone = match votes {
             Some(_) => Some(shards.len() as u32),
-            None => exposed.values().map(|counts| counts.0).max(),
+            None => exposures.values().map(|exposure| exposure.stopped).max(),
         };
     }
     summary.assessment = replica.assessment().map(describe_members);
-    summary.lost_with_zone = exposed.values().map(|counts| counts.1).max().unwrap_or(0);
+    summary.lost_with_zone = exposures.values().map(|exposure| exposure.lost).max().unwrap_or(0);
     summary.leaving.extend(replica.intents().leaving.iter().map(|id| id.0));
     summary.away_seconds.extend(replica.intents().away.iter().map(|(id, seconds)| (id.0, *seconds)));
     summary.fill_percents.extend(replica.fills().into_iter().map(|(id, fill)| (id.0, fill)));
-    summary.obstacles.extend(replica.obstacles().iter().map(|(kind, ranks)| describe(*kind, ranks, shards)));
+    for ((aim, obstacle), ranks) in replica.obstacles().iter() {
+        summary.obstacles.push(describe(*aim, *obstacle, ranks, shards));
+    }
+
     let next_step = replica.next_step().map(|step| (step.reason.clone(), step.wait));
     ShardsOutlook { loads: replica.shard_loads(), lost, next_step, summary }
 }
 
-fn describe((aim, obstacle): (Aim, Obstacle), ranks: &[usize], shards: &[Shard]) -> summary::Obstacle {
+fn describe(aim: Aim, obstacle: Obstacle, ranks: &[usize], shards: &[Shard]) -> summary::Obstacle {
     let mut described = summary::Obstacle::default();
     described.need += match aim {
         Aim::Copies => "copy",
@@ -81,8 +103,11 @@ fn describe((aim, obstacle): (Aim, Obstacle), ranks: &[usize], shards: &[Shard])
         Obstacle::Uneven => "uneven",
     };
     described.ranks.extend(ranks.iter().map(|rank| *rank as u32));
-    let first = ranks.first().and_then(|rank| shards.get(*rank)).filter(|_| obstacle == Obstacle::SingleKey);
-    described.key = first.map(|shard| shard.start.clone()).unwrap_or_default();
+    if obstacle == Obstacle::SingleKey
+        && let Some(shard) = ranks.first().and_then(|rank| shards.get(*rank))
+    {
+        described.key = shard.start.clone();
+    }
     described
 }
 

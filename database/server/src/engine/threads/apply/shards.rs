@@ -16,12 +16,12 @@ use crate::engine::state::Shared;
 use crate::engine::state::shards::{LACKS_ROOM, ShardsOutlook, ShardsState};
 use crate::health::CUT_OFF;
 use crate::metrics::signed;
-use crate::proto::summary::Outlook;
+use crate::proto::summary::{Obstacle, Outlook};
 use crate::text::shorten;
 
 /// How often the shards are examined while the map stays the same.
 const EXAMINE_EVERY: Duration = Duration::from_millis(90);
-/// The same for the outlook, which takes longer with many shards.
+/// How often the outlook is renewed. That takes longer with many shards.
 const OUTLOOK_EVERY: Duration = Duration::from_millis(500);
 /// The characters of a key that a log line shows.
 const KEY_CHARACTERS_MAX: usize = 64;
@@ -33,8 +33,7 @@ pub struct Reporter {
     examined_at: Instant,
     /// When the replica was last told about the disk.
     disk_seen_at: Instant,
-    /// The last outlook, with its time and the plan to which it belongs.
-    outlook: (Arc<ShardsOutlook>, Instant, raft::Index),
+    outlook: LastOutlook,
     held: SpanSet,
     /// The keys that this member shall hold, and lacks.
     lacked: SpanSet,
@@ -42,6 +41,13 @@ pub struct Reporter {
     unavailable: SpanSet,
     /// Those of them whose absent replicas are being replaced.
     repaired: SpanSet,
+}
+
+struct LastOutlook {
+    outlook: Arc<ShardsOutlook>,
+    taken_at: Instant,
+    /// The plan to which it belongs.
+    planned: raft::Index,
 }
 
 impl Reporter {
@@ -52,7 +58,11 @@ impl Reporter {
             map: Arc::new(replica.shard_map().clone()),
             examined_at: Instant::now(),
             disk_seen_at: Instant::now(),
-            outlook: (Arc::default(), Instant::now(), raft::Index(0)),
+            outlook: LastOutlook {
+                outlook: Arc::default(),
+                taken_at: Instant::now(),
+                planned: raft::Index(0),
+            },
             held: replica.held_keys().clone(),
             lacked: SpanSet::default(),
             unavailable: SpanSet::default(),
@@ -66,8 +76,9 @@ impl Reporter {
     /// Call this after each job, which began at `now`.
     pub fn follow(&mut self, replica: &mut Replica<Engine>, shared: &Shared, now: Instant) {
         if let Some(reason) = replica.take_last_step() {
-            let name = |id| {
-                replica.attributes().get(&id).map_or_else(|| format!("{:x}", id.0), |it| it.name.clone())
+            let name = |id| match replica.attributes().get(&id) {
+                Some(attributes) => attributes.name.clone(),
+                None => format!("{:x}", id.0),
             };
             tracing::info!("the planner has taken a step: {}", reason.text(&name));
         }
@@ -75,6 +86,7 @@ impl Reporter {
             self.disk_seen_at = now;
             replica.set_disk(*shared.store.space.disk.borrow());
         }
+
         let map = replica.shard_map();
         shared.shards.set_may_be_divided(map.is_divided());
         let has_changed = map.version != self.map.version;
@@ -95,9 +107,10 @@ impl Reporter {
     fn report_room(&mut self, replica: &Replica<Engine>) {
         let is_copying = !self.lacked.spans().is_empty();
         let me = replica.node();
-        let waits = |shard: &Shard| shard.names(me) && !shard.needs_copy_at(me, |it| replica.is_in_touch(it));
+        let waits = |shard: &Shard| shard.names(me) && !shard.needs_copy_at(me, |id| replica.is_in_touch(id));
         let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(waits);
-        if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
+        if self.lacks_room != lacks_room {
+            self.lacks_room = lacks_room;
             if lacks_room {
                 tracing::warn!("this member stops copying shards: {LACKS_ROOM}");
             } else if is_copying {
@@ -107,13 +120,19 @@ impl Reporter {
     }
 
     fn examine(&mut self, replica: &Replica<Engine>, shared: &Shared) {
-        let (map, held, me) = (Arc::clone(&self.map), replica.held_keys(), replica.node());
+        let map = Arc::clone(&self.map);
+        let held = replica.held_keys();
+        let me = replica.node();
         let members = map.shards.iter().flat_map(|shard| shard.replicas.union(&shard.target));
         let mut in_touch: BTreeSet<_> = members.copied().collect();
         in_touch.retain(|member| replica.is_in_touch(*member));
-        let (mut lacked, mut unavailable, mut repaired, mut holds) = (Vec::new(), Vec::new(), Vec::new(), 0);
+
+        let mut lacked = Vec::new();
+        let mut unavailable = Vec::new();
+        let mut repaired = Vec::new();
+        let mut held_count = 0;
         for (span, shard) in map.iter() {
-            let (keys, answering) = (|| describe(&span), shard.replicas.intersection(&in_touch).count());
+            let keys = || describe(&span);
             let lacks = shard.names(me) && !held.covers(&span);
             match (self.lacked.covers(&span), lacks) {
                 (false, true) => tracing::info!("this member begins to copy the shard {}", keys()),
@@ -126,6 +145,8 @@ impl Reporter {
                 }
                 _ => {}
             }
+
+            let answering = shard.replicas.intersection(&in_touch).count();
             let replicas = shard.replicas.len();
             let is_unavailable = map.is_divided() && answering <= replicas / 2;
             match (self.unavailable.covers(&span), is_unavailable) {
@@ -140,45 +161,55 @@ impl Reporter {
             if is_repaired && !self.repaired.covers(&span) {
                 tracing::info!("other members replace the absent replicas of the shard {}", keys());
             }
-            repaired.extend(is_repaired.then(|| span.clone()));
-            holds += u64::from(held.covers(&span));
-            lacked.extend(lacks.then(|| span.clone()));
-            unavailable.extend(is_unavailable.then_some(span));
+
+            held_count += u64::from(held.covers(&span));
+            if is_repaired {
+                repaired.push(span.clone());
+            }
+            if lacks {
+                lacked.push(span.clone());
+            }
+            if is_unavailable {
+                unavailable.push(span);
+            }
         }
+
         let replicas = |state| shared.metrics.shard_replicas.get_or_create(&[("state", state)]).clone();
-        replicas("held").set(signed(holds));
+        replicas("held").set(signed(held_count));
         replicas("copying").set(signed(lacked.len() as u64));
         shared.metrics.health.set_restoring_shards(map.is_divided() && replica.is_restoring_shards());
         shared.metrics.shards_unavailable.set(signed(unavailable.len() as u64));
-        (self.lacked, self.unavailable) = (lacked.into_iter().collect(), unavailable.into_iter().collect());
+
+        self.lacked = lacked.into_iter().collect();
+        self.unavailable = unavailable.into_iter().collect();
         self.repaired = repaired.into_iter().collect();
         if self.held != *held {
             self.held.clone_from(held);
             shared.store.publish(replica.revision(), replica.compacted());
         }
-        let (copies, lacks_room) = (replica.copy_progress(), self.lacks_room);
+
+        let copies = replica.copy_progress();
         self.review_outlook(replica, shared);
-        let (auto, bytes, outlook) =
-            (replica.auto_mode(), replica.shard_bytes(), Arc::clone(&self.outlook.0));
         shared.shards.state.send_replace(Arc::new(ShardsState {
             map,
             in_touch,
             copies,
-            lacks_room,
-            auto,
-            bytes,
-            outlook,
+            lacks_room: self.lacks_room,
+            auto: replica.auto_mode(),
+            bytes: replica.shard_bytes(),
+            outlook: Arc::clone(&self.outlook.outlook),
         }));
     }
 
     fn review_outlook(&mut self, replica: &Replica<Engine>, shared: &Shared) {
-        let (before, at, planned) = &self.outlook;
+        let LastOutlook { outlook: before, taken_at, planned } = &self.outlook;
         let is_current = *planned == self.map.planned
-            && self.examined_at < *at + OUTLOOK_EVERY
+            && self.examined_at < *taken_at + OUTLOOK_EVERY
             && shows_intents(&before.summary, replica.intents());
         if !self.map.is_divided() || is_current {
             return;
         }
+
         let outlook = outlook_of(replica);
         match (before.summary.is_cut_off, outlook.summary.is_cut_off) {
             (false, true) => tracing::warn!("{CUT_OFF}; check its links to the other members"),
@@ -187,13 +218,19 @@ impl Reporter {
         }
         shared.metrics.health.set_cut_off(outlook.summary.is_cut_off);
         if before.summary.obstacles != outlook.summary.obstacles {
-            let ended = before.summary.obstacles.iter().map(|it| (it, 0));
-            for (it, count) in ended.chain(outlook.summary.obstacles.iter().map(|it| (it, it.ranks.len()))) {
-                let labels = [("need", it.need.clone()), ("reason", it.reason.clone())];
+            let set_waiting = |obstacle: &Obstacle, count: usize| {
+                let labels = [("need", obstacle.need.clone()), ("reason", obstacle.reason.clone())];
                 shared.metrics.shards_waiting.get_or_create(&labels).set(signed(count as u64));
+            };
+            for obstacle in &before.summary.obstacles {
+                set_waiting(obstacle, 0);
+            }
+            for obstacle in &outlook.summary.obstacles {
+                set_waiting(obstacle, obstacle.ranks.len());
             }
         }
-        self.outlook = (Arc::new(outlook), self.examined_at, self.map.planned);
+        self.outlook =
+            LastOutlook { outlook: Arc::new(outlook), taken_at: self.examined_at, planned: self.map.planned };
     }
 }
 

@@ -23,7 +23,8 @@ pub struct SweepPace {
 
 impl SweepPace {
     pub fn add_work(&mut self, entries: usize, took: Duration) {
-        (self.entries, self.work) = (self.entries + entries, self.work + took);
+        self.entries += entries;
+        self.work += took;
     }
 
     /// The most changes of the next step.
