@@ -66,9 +66,10 @@ impl<B: MemberApi> AuthService<B> {
         request: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, Status> {
         let pb::AuthenticateRequest { name, password } = request;
-        let token = match name.is_empty() && Negotiated::is_offer(&password) {
-            true => self.0.backend.negotiate(&password).await?.token,
-            false => self.0.backend.log_in(name, password).await?,
+        let token = if name.is_empty() && Negotiated::is_offer(&password) {
+            self.0.backend.negotiate(&password).await?.token
+        } else {
+            self.0.backend.log_in(name, password).await?
         };
         Ok(pb::AuthenticateResponse { header: self.0.header_now(), token })
     }

@@ -26,7 +26,8 @@ impl<B: MemberApi> BackupService<B> {
 
     pub async fn frame(&self, request: FrameRequest) -> Result<FrameResponse, Status> {
         self.0.check_root().await?;
-        Ok(FrameResponse { frame: self.member()?.frame(decoded(request.wanted)?).await?.to_bytes() })
+        let frame = self.member()?.frame(decoded(request.wanted)?).await?;
+        Ok(FrameResponse { frame: frame.to_bytes() })
     }
 
     pub async fn records(
@@ -35,9 +36,10 @@ impl<B: MemberApi> BackupService<B> {
     ) -> Result<RecordsResponse, Status> {
         // The entry has no caller, so this is the last check, and it waits for the newest roles.
         self.0.check_root().await?;
-        let change: Option<RecordChange> = (!change.is_empty()).then(|| decoded(change)).transpose()?;
+        let change: Option<RecordChange> = if change.is_empty() { None } else { Some(decoded(change)?) };
         let found = self.member()?.records(change).await?.into_iter();
-        let (records, age_seconds): (Vec<_>, _) = found.map(|(it, age)| (it, age.as_secs_f64())).unzip();
+        let (records, age_seconds): (Vec<_>, _) =
+            found.map(|(record, age)| (record, age.as_secs_f64())).unzip();
         Ok(RecordsResponse { records: records.to_bytes(), age_seconds })
     }
 
@@ -52,6 +54,6 @@ impl<B: MemberApi> BackupService<B> {
 }
 
 fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Status> {
-    let found = Some(bytes).filter(|bytes| bytes.len() <= CHANGE_BYTES_MAX).and_then(T::from_bytes);
+    let found = if bytes.len() <= CHANGE_BYTES_MAX { T::from_bytes(bytes) } else { None };
     found.ok_or_else(|| Status::invalid_argument("expected a request of this version of `synod backup`"))
 }

@@ -49,7 +49,9 @@ impl<B: MemberApi> ClusterService<B> {
     pub(crate) async fn public_member_list(&self, request: ListRequest) -> Result<ListResponse, Status> {
         let request = ListRequest { linearizable: false, ..request };
         let mut list = self.member_list_with_observers(request).await?;
-        list.members.iter_mut().for_each(|member| member.peer_ur_ls.clear());
+        for member in &mut list.members {
+            member.peer_ur_ls.clear();
+        }
         Ok(list)
     }
 
@@ -61,15 +63,18 @@ impl<B: MemberApi> ClusterService<B> {
         summary.list = Some(list);
         summary.links = self.0.backend.links();
         summary.outlook = self.0.backend.outlook();
-        summary
-            .warnings
-            .extend(self.0.backend.account().and_then(|it| it.audit_trouble()).map(str::to_owned));
+        if let Some(trouble) = self.0.backend.account().and_then(|account| account.audit_trouble()) {
+            summary.warnings.push(trouble.to_owned());
+        }
         if let Some(backups) = self.0.backend.backups() {
             summary.backup_age_seconds = backups.oldest_age().map(|age| age.as_secs_f64());
             summary.backup_writers = backups.writers();
             // An error may name the target, or a key.
-            summary.backup_writers.iter_mut().for_each(|writer| writer.error.clear());
+            for writer in &mut summary.backup_writers {
+                writer.error.clear();
+            }
         }
+
         let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         summary.clock_nanoseconds = clock.as_nanos().try_into().ok();
         let release = summary.release.get_or_insert_default();
@@ -132,8 +137,10 @@ impl<B: MemberApi> ClusterService<B> {
 /// Sorts the URLs and drops duplicates, as etcd does.
 fn peer_urls(urls: &[String]) -> Result<Vec<String>, Status> {
     let urls: Option<BTreeSet<String>> = urls.iter().map(|url| peer_url::normalize(url)).collect();
-    let urls = urls.filter(|urls| (1..=PEER_URLS_MAX).contains(&urls.len()));
-    Ok(urls.ok_or_else(|| errors::BAD_MEMBER_URLS.status())?.into_iter().collect())
+    match urls {
+        Some(urls) if (1..=PEER_URLS_MAX).contains(&urls.len()) => Ok(urls.into_iter().collect()),
+        _ => Err(errors::BAD_MEMBER_URLS.status()),
+    }
 }
 
 fn member(member: Member) -> pb::Member {

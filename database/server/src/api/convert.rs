@@ -23,7 +23,8 @@ pub fn consistency(serializable: bool) -> Consistency {
 /// it writes.
 pub fn read_only(request: &pb::TxnRequest) -> Option<Consistency> {
     let mut reads = Reads::default();
-    reads.visit(request).then(|| consistency(reads.some && !reads.linearizable))
+    let only_reads = reads.visit(request);
+    only_reads.then(|| consistency(reads.some && !reads.linearizable))
 }
 
 /// Converts the response to a range request.
@@ -102,9 +103,12 @@ fn operation_response(response: mvcc::ResponseOp) -> pb::ResponseOp {
     }
 }
 
+/// The reads that were found in a transaction so far.
 #[derive(Default)]
 struct Reads {
+    /// There is at least one.
     some: bool,
+    /// At least one of them is linearizable.
     linearizable: bool,
 }
 

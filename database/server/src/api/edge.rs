@@ -49,7 +49,7 @@ impl Signals {
 }
 
 impl<B: MemberApi> Edge<B> {
-    /// The same state, with a backend that acts for a caller.
+    /// A copy whose backend acts for a caller; this one, if the backend has no callers.
     pub fn for_caller(self: Arc<Self>, caller: Caller) -> Arc<Self> {
         let backend = self.backend.for_caller(caller);
         self.with_backend(backend)

@@ -84,7 +84,9 @@ impl<B: MemberApi> ElectionService<B> {
     pub async fn leader(&self, request: pb::LeaderRequest) -> Result<pb::LeaderResponse, Status> {
         let request = queue::first(&queue::prefix(&request.name));
         let (header, kv) = self.read(request).await?;
-        let kv = Some(kv.ok_or_else(|| Status::unknown("election: no leader"))?);
+        if kv.is_none() {
+            return Err(Status::unknown("election: no leader"));
+        }
         Ok(pb::LeaderResponse { header, kv })
     }
 
@@ -145,6 +147,7 @@ impl<B: MemberApi> ElectionService<B> {
                     }
                 }
             };
+
             let leader = KeyRange { key: leader, end: Bytes::new() };
             let mut changes = Changes::new(&self.0, [leader], next_revision, false);
             while let Some(event) = changes.next().await?

@@ -10,6 +10,34 @@ use synod_storage::mvcc::{Event, EventKind, KeyValue, RangeResponse};
 
 use crate::proto::etcdserverpb as pb;
 
+/// The numbers of the fields of a [`pb::RangeResponse`].
+mod range_field {
+    pub const HEADER: u8 = 1;
+    pub const KVS: u8 = 2;
+    pub const MORE: u8 = 3;
+    pub const COUNT: u8 = 4;
+}
+
+/// The numbers of the fields of an event.
+mod event_field {
+    pub const KIND: u8 = 1;
+    pub const KV: u8 = 2;
+    pub const PREV_KV: u8 = 3;
+}
+
+/// The numbers of the fields of a key with its value.
+mod kv_field {
+    pub const KEY: u8 = 1;
+    pub const CREATE_REVISION: u8 = 2;
+    pub const MOD_REVISION: u8 = 3;
+    pub const VERSION: u8 = 4;
+    pub const VALUE: u8 = 5;
+    pub const LEASE: u8 = 6;
+}
+
+/// The number of the field of a [`pb::WatchResponse`] that has its events.
+const EVENTS_FIELD: u8 = 11;
+
 /// The tag of a number.
 const fn number_tag(field: u8) -> u8 {
     field << 3
@@ -49,14 +77,14 @@ impl RangeAnswer {
 /// Encodes the fields of a [`pb::RangeResponse`] before its keys.
 pub fn range_begin(header: Option<&pb::ResponseHeader>, out: &mut BytesMut) {
     if let Some(header) = header {
-        put_message(out, length_tag(1), header);
+        put_message(out, length_tag(range_field::HEADER), header);
     }
 }
 
 /// Encodes some of its keys.
 pub fn range_keys(kvs: &[KeyValue], out: &mut BytesMut) {
     for kv in kvs {
-        put_key_value(out, length_tag(2), kv);
+        put_key_value(out, length_tag(range_field::KVS), kv);
     }
 }
 
@@ -67,14 +95,14 @@ pub fn range_keys_bytes(kvs: &[KeyValue]) -> usize {
 
 /// Encodes the fields after the keys.
 pub fn range_end(more: bool, count: i64, out: &mut BytesMut) {
-    put_number(out, 3, i64::from(more));
-    put_number(out, 4, count);
+    put_number(out, range_field::MORE, i64::from(more));
+    put_number(out, range_field::COUNT, count);
 }
 
 /// Encodes the events of a [`pb::WatchResponse`], with previous values only if `prev_kv` is set.
 pub fn events(events: &[Event], prev_kv: bool) -> Bytes {
     let fields = events.iter().map(|event| {
-        let before = event.prev_kv.as_ref().filter(|_| prev_kv);
+        let before = if prev_kv { event.prev_kv.as_ref() } else { None };
         let kind = match event.kind {
             EventKind::Put => 0,
             EventKind::Delete => 1,
@@ -84,14 +112,15 @@ pub fn events(events: &[Event], prev_kv: bool) -> Bytes {
             + before.map_or(0, |kv| field_bytes(key_value_bytes(kv)));
         (length, kind, event, before)
     });
+
     let mut out = BytesMut::with_capacity(fields.clone().map(|(length, ..)| field_bytes(length)).sum());
     for (length, kind, event, before) in fields {
-        out.put_u8(length_tag(11));
+        out.put_u8(length_tag(EVENTS_FIELD));
         encode_varint(length as u64, &mut out);
-        put_number(&mut out, 1, kind);
-        put_key_value(&mut out, length_tag(2), &event.kv);
+        put_number(&mut out, event_field::KIND, kind);
+        put_key_value(&mut out, length_tag(event_field::KV), &event.kv);
         if let Some(kv) = before {
-            put_key_value(&mut out, length_tag(3), kv);
+            put_key_value(&mut out, length_tag(event_field::PREV_KV), kv);
         }
     }
     out.freeze()
@@ -107,12 +136,12 @@ fn put_key_value(out: &mut BytesMut, tag: u8, kv: &KeyValue) {
     out.reserve(field_bytes(length));
     out.put_u8(tag);
     encode_varint(length as u64, out);
-    put_bytes(out, 1, &kv.key);
-    put_number(out, 2, kv.create_revision);
-    put_number(out, 3, kv.mod_revision);
-    put_number(out, 4, kv.version);
-    put_bytes(out, 5, &kv.value);
-    put_number(out, 6, kv.lease);
+    put_bytes(out, kv_field::KEY, &kv.key);
+    put_number(out, kv_field::CREATE_REVISION, kv.create_revision);
+    put_number(out, kv_field::MOD_REVISION, kv.mod_revision);
+    put_number(out, kv_field::VERSION, kv.version);
+    put_bytes(out, kv_field::VALUE, &kv.value);
+    put_number(out, kv_field::LEASE, kv.lease);
 }
 
 fn key_value_bytes(kv: &KeyValue) -> usize {

@@ -45,8 +45,8 @@ pub(crate) fn has_codes_of_3_6(version: &[u8]) -> bool {
 /// etcd 3.6 changed the codes of three errors. Its Go client tries the next endpoint after a
 /// learner's refusal only if the code is that of its own version.
 pub(crate) fn code_since_3_6(status: &Status) -> Code {
-    let is_it = |error: &ApiError| (error.code, error.text) == (status.code(), status.message());
-    let has_changed = [LEARNER, NOT_CAPABLE, CLUSTER_VERSION_UNAVAILABLE].iter().any(is_it);
+    let is_status = |error: &ApiError| error.code == status.code() && error.text == status.message();
+    let has_changed = [LEARNER, NOT_CAPABLE, CLUSTER_VERSION_UNAVAILABLE].iter().any(is_status);
     if has_changed { Code::FailedPrecondition } else { status.code() }
 }
 
@@ -233,7 +233,8 @@ pub fn unsupported(what: &str) -> Status {
 pub fn message_too_large(status: &Status) -> Option<Status> {
     let sizes = status.message().strip_prefix("Error, decoded message length too large: found ")?;
     let mut numbers = sizes.split(|c: char| !c.is_ascii_digit()).filter(|number| !number.is_empty());
-    let (found, limit) = (numbers.next()?, numbers.next()?);
+    let found = numbers.next()?;
+    let limit = numbers.next()?;
     Some(Status::resource_exhausted(format!("grpc: received message larger than max ({found} vs. {limit})")))
 }
 

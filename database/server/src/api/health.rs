@@ -35,7 +35,7 @@ impl HealthService {
         response(ServingStatus::NotServing)
     }
 
-    /// The same response, unless the member sends its clients away.
+    /// Turns `Serving` into `NotServing` while the member sends its clients away.
     pub(crate) fn unless_shedding(usual: HealthCheckResponse, health: &Health) -> HealthCheckResponse {
         let is_shedding = usual.status() == ServingStatus::Serving && health.is_shedding();
         if is_shedding { response(ServingStatus::NotServing) } else { usual }

@@ -110,6 +110,7 @@ impl<B: MemberApi> KvService<B> {
             let (header, response) = self.0.read(read);
             return Ok(convert::txn_response(header, response));
         }
+
         let size = check::size(&request, &self.0.limits);
         let operation = Operation::Txn(convert::txn_request(request));
         // In etcd's order a key that is written twice comes before the size.

@@ -34,12 +34,15 @@ impl<B: MemberApi> MaintenanceService<B> {
         problems.extend(self.0.backend.losses());
         problems.extend(self.0.backend.alarms().iter().map(describe));
         let is_fenced = self.0.backend.moves().is_some_and(MoveApi::is_fenced);
-        problems.extend(is_fenced.then(|| FENCE_REPORT.to_owned()));
-        let of_move = self.0.backend.moves().and_then(MoveApi::problem);
-        problems
-            .extend(of_move.map(|problem| format!("a problem of the move (`synod move status`): {problem}")));
+        if is_fenced {
+            problems.push(FENCE_REPORT.to_owned());
+        }
+        if let Some(problem) = self.0.backend.moves().and_then(MoveApi::problem) {
+            problems.push(format!("a problem of the move (`synod move status`): {problem}"));
+        }
         let stalled = self.0.metrics.health.complaints();
         problems.extend(stalled.iter().map(|complaint| format!("stalled: {complaint}")));
+
         let mut response = pb::FullStatusResponse::default();
         response.header = self.0.header(position.revision);
         response.version = self.0.backend.etcd_version().as_str().to_owned();
@@ -120,6 +123,7 @@ impl<B: MemberApi> MaintenanceService<B> {
             // An alarm can keep everybody from writing.
             self.0.check_root().await?;
         }
+
         let raised = self.0.backend.alarms();
         let alarms: Vec<Alarm> = match request.action() {
             AlarmAction::Get => {
@@ -136,6 +140,7 @@ impl<B: MemberApi> MaintenanceService<B> {
                 tokio::time::sleep(ALARM_SPREADS_IN).await;
             }
         }
+
         let alarms = alarms
             .into_iter()
             .map(|alarm| pb::AlarmMember { member_id: alarm.member_id, alarm: alarm_type(alarm.kind).into() })
@@ -174,17 +179,20 @@ impl<B: MemberApi> MaintenanceService<B> {
 
 /// A cluster can go back by one minor version.
 fn check_downgrade(current: EtcdVersion, target: &str) -> Result<(), Status> {
-    let minor = |version: &str| {
-        let numbers = version.split(['-', '+']).next()?.split('.').map(str::parse::<u32>);
-        match numbers.collect::<Result<Vec<_>, _>>().ok()?[..] {
-            [major, minor] | [major, minor, _] => Some((major, minor)),
-            _ => None,
-        }
-    };
-    match minor(target) {
+    match major_and_minor(target) {
         None => Err(errors::WRONG_DOWNGRADE_VERSION_FORMAT.status()),
         Some((3, minor)) if minor.checked_add(1) == Some(current.minor()) => Ok(()),
         Some(_) => Err(errors::INVALID_DOWNGRADE_TARGET_VERSION.status()),
+    }
+}
+
+/// Reads a version of two or three numbers, and ignores what follows a `-` or a `+`.
+fn major_and_minor(version: &str) -> Option<(u32, u32)> {
+    let numbers = version.split(['-', '+']).next()?.split('.').map(str::parse::<u32>);
+    let numbers: Vec<u32> = numbers.collect::<Result<_, _>>().ok()?;
+    match numbers[..] {
+        [major, minor] | [major, minor, _] => Some((major, minor)),
+        _ => None,
     }
 }
 

@@ -86,6 +86,7 @@ impl<B: MemberApi> QueueEntry<B> {
         } else {
             lease
         };
+
         let prefix = prefix(name);
         let sign = if lease < 0 { "-" } else { "" };
         let number = format!("{sign}{:x}", lease.unsigned_abs());
@@ -107,6 +108,7 @@ impl<B: MemberApi> QueueEntry<B> {
                 return Err(status);
             }
         };
+
         let mut ranges = responses.into_iter().map(first_of);
         let own = ranges.next().flatten();
         let first = ranges.next().flatten().ok_or_else(mismatch)?;
@@ -194,7 +196,8 @@ async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
     }
 }
 
-const REWATCH_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+/// The pause before the keys are read again, after a stream has ended during a move.
+const REWATCH_PAUSE: Duration = Duration::from_millis(100);
 
 /// The events of some keys.
 pub struct Changes {

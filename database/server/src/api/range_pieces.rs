@@ -41,11 +41,13 @@ use crate::proto::etcdserverpb as pb;
 pub const PIECE_BYTES: usize = 256 << 10;
 /// Bytes of a response that are kept from the first reading.
 pub const KEPT_BYTES_MAX: usize = 8 << 20;
-/// The same for all responses of this process together. Further bytes are read twice.
+/// Bytes that all responses of this process keep together. Further bytes are read twice.
 pub const ALL_KEPT_BYTES_MAX: usize = 256 << 20;
 /// Follows the last message of a stream. A task that panics only closes its channel, and the client
 /// must not take the keys until then for the whole range.
 pub(crate) const STREAM_END: Bytes = Bytes::new();
+/// The number of the field of a [`pb::RangeStreamResponse`] that has a part of the response.
+const STREAM_RESPONSE_FIELD: u32 = 1;
 
 pub(crate) type PieceSender = mpsc::Sender<Result<Bytes, RequestError>>;
 
@@ -117,21 +119,26 @@ pub async fn range(
         out.extend_from_slice(&range.end(kvs.len()).await?);
         return Ok(RangeMessage::Whole(out.freeze()));
     }
-    let (mut keys, mut bytes) = (kvs.len(), out.len());
+
+    let mut keys = kvs.len();
+    let mut bytes = out.len();
     let mut kept = Kept { pieces: VecDeque::from([out.freeze()]), bytes: 0, all: &ALL_KEPT_BYTES };
     // The second reading begins at `from`, after the last piece that is kept.
-    let (mut from, mut keeps) = (next.clone(), true);
+    let mut from = next.clone();
+    let mut keeps = true;
     while let Some(cursor) = next {
         tokio::task::yield_now().await;
         let piece = range.piece(&cursor).await?;
         let piece_bytes = encode::range_keys_bytes(&piece.kvs);
-        (keys, bytes) = (keys + piece.kvs.len(), bytes + piece_bytes);
+        keys += piece.kvs.len();
+        bytes += piece_bytes;
         keeps = keeps && kept.keep(piece_bytes, || encoded(&piece, piece_bytes));
         if keeps {
             from.clone_from(&piece.next);
         }
         next = piece.next;
     }
+
     let end = range.end(keys).await?;
     bytes += end.len();
     let bytes = u32::try_from(bytes).map_err(|_| {
@@ -151,11 +158,17 @@ pub(crate) async fn stream(
     request: RangeRequest,
     messages: &PieceSender,
 ) -> Result<(), RequestError> {
-    let (range, mut from, mut keys) = (RangeReader { view, request }, Some(RangeCursor::default()), 0);
+    let range = RangeReader { view, request };
+    let mut from = Some(RangeCursor::default());
+    let mut keys = 0;
     while let Some(cursor) = from {
         let Ok(room) = messages.reserve().await else { break };
-        let (RangePage { kvs, next }, mut fields) = (range.piece(&cursor).await?, BytesMut::new());
-        (keys, from) = (keys + kvs.len(), next);
+        let RangePage { kvs, next } = range.piece(&cursor).await?;
+        keys += kvs.len();
+        from = next;
+
+        // Only the last message has the header and the count.
+        let mut fields = BytesMut::new();
         if from.is_none() {
             encode::range_begin(header.as_ref(), &mut fields);
             fields.extend_from_slice(&range.end(keys).await?);
@@ -168,12 +181,15 @@ pub(crate) async fn stream(
 
 /// As [`stream`], for a response that was built as a whole.
 pub(crate) async fn stream_whole(mut answer: encode::RangeAnswer, messages: &PieceSender) {
-    let (kvs, mut first, mut bytes) = (std::mem::take(&mut answer.response.kvs), 0, 0);
+    let kvs = std::mem::take(&mut answer.response.kvs);
+    let mut first = 0;
+    let mut bytes = 0;
     for (index, kv) in kvs.iter().enumerate() {
         if bytes >= PIECE_BYTES {
             let Ok(room) = messages.reserve().await else { return };
             room.send(Ok(stream_message(&kvs[first..index], &[])));
-            (first, bytes) = (index, 0);
+            first = index;
+            bytes = 0;
         }
         bytes += encode::range_keys_bytes(std::slice::from_ref(kv));
     }
@@ -185,7 +201,7 @@ pub(crate) async fn stream_whole(mut answer: encode::RangeAnswer, messages: &Pie
 fn stream_message(kvs: &[KeyValue], fields: &[u8]) -> Bytes {
     let bytes = encode::range_keys_bytes(kvs) + fields.len();
     let mut out = BytesMut::with_capacity(1 + prost::length_delimiter_len(bytes) + bytes);
-    encode_key(1, WireType::LengthDelimited, &mut out);
+    encode_key(STREAM_RESPONSE_FIELD, WireType::LengthDelimited, &mut out);
     encode_varint(bytes as u64, &mut out);
     encode::range_keys(kvs, &mut out);
     out.extend_from_slice(fields);
@@ -237,7 +253,10 @@ impl RangeReader {
                     room.send(Ok(encoded(&piece, encode::range_keys_bytes(&piece.kvs))));
                     from = piece.next;
                 }
-                Err(error) => return room.send(Err(error)),
+                Err(error) => {
+                    room.send(Err(error));
+                    return;
+                }
             }
             tokio::task::yield_now().await;
         }

@@ -66,7 +66,8 @@ impl<B: MemberApi> ShardsService<B> {
     pub async fn abandon(&self, request: pb::AbandonRequest) -> Result<pb::AbandonResponse, Status> {
         super::check::size(&request, &self.0.limits)?;
         let mut order = Abandonment::default();
-        (order.after.0, order.rank) = (request.after, request.rank);
+        order.after.0 = request.after;
+        order.rank = request.rank;
         order.replicas = request.replicas.into_iter().map(NodeId).collect();
         self.0.backend.abandon_shard(order).await?;
         Ok(pb::AbandonResponse {})
@@ -97,8 +98,8 @@ impl<B: MemberApi> ShardsService<B> {
         super::check::size(&request, &self.0.limits)?;
         let mut change = IntentChange::default();
         change.plan = request.plan.map(plan_of);
-        [change.removed, change.added] =
-            [request.removed, request.added].map(|list| intents_of(list.unwrap_or_default()));
+        change.removed = intents_of(request.removed.unwrap_or_default());
+        change.added = intents_of(request.added.unwrap_or_default());
         if let Some(seconds) = change.added.away.values().find(|seconds| **seconds > AWAY_SECONDS_MAX) {
             return Err(Status::invalid_argument(format!(
                 "synod: expected an absence of at most {AWAY_SECONDS_MAX} seconds, found {seconds}"
@@ -112,7 +113,8 @@ impl<B: MemberApi> ShardsService<B> {
 fn plan_of(request: pb::PlanRequest) -> Plan {
     let members = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect::<BTreeSet<_>>();
     let mut plan = Plan::default();
-    (plan.after.0, plan.copies) = (request.after, request.copies);
+    plan.after.0 = request.after;
+    plan.copies = request.copies;
     plan.zones = request.zones.into_iter().map(|zone| (NodeId(zone.member_id), zone.name)).collect();
     plan.shards = request.shards.into_iter().map(|shard| (shard.start, members(shard.target))).collect();
     plan
@@ -133,5 +135,6 @@ fn span_and_pieces(pb::CutRequest { start, end, pieces }: pb::CutRequest) -> Res
             "synod: expected 1 to {SHARDS_MAX} pieces, found {pieces}"
         )));
     }
-    Ok((Span { start, end: Some(end).filter(|end| !end.is_empty()) }, pieces as usize))
+    let end = if end.is_empty() { None } else { Some(end) };
+    Ok((Span { start, end }, pieces as usize))
 }

@@ -53,6 +53,7 @@ pub struct Session<B: MemberApi> {
     next_watch: WatchId,
     /// From client ids to backend ids, without canceled watches.
     ids: BTreeMap<WatchId, WatchId>,
+    /// The next id for a watch whose client names none, unless it is taken.
     next_id: WatchId,
     /// Creations without a response, in order.
     creations: VecDeque<Creation>,
@@ -97,20 +98,28 @@ enum Creation {
 /// A cache of encoded events, by the list that they are in.
 #[derive(Debug, Default)]
 pub struct Encoded {
-    /// Each list, whether previous values are encoded, and the bytes. The reference to the list
-    /// keeps its address from being reused.
-    recent: VecDeque<(Arc<[Event]>, bool, Bytes)>,
+    /// The newest first.
+    recent: VecDeque<EncodedList>,
+}
+
+#[derive(Debug)]
+struct EncodedList {
+    /// This reference keeps the address of the list from being reused.
+    events: Arc<[Event]>,
+    /// Whether previous values are encoded.
+    prev_kv: bool,
+    bytes: Bytes,
 }
 
 impl Encoded {
     fn of(&mut self, events: &Arc<[Event]>, prev_kv: bool) -> Bytes {
-        let found = self.recent.iter().find(|(list, prev, _)| Arc::ptr_eq(list, events) && *prev == prev_kv);
-        if let Some((_, _, bytes)) = found {
-            return bytes.clone();
+        let is_wanted = |list: &&EncodedList| Arc::ptr_eq(&list.events, events) && list.prev_kv == prev_kv;
+        if let Some(list) = self.recent.iter().find(is_wanted) {
+            return list.bytes.clone();
         }
         let bytes = encode::events(events, prev_kv);
         self.recent.truncate(ENCODED_MAX - 1);
-        self.recent.push_front((Arc::clone(events), prev_kv, bytes.clone()));
+        self.recent.push_front(EncodedList { events: Arc::clone(events), prev_kv, bytes: bytes.clone() });
         bytes
     }
 
@@ -147,7 +156,7 @@ impl<B: MemberApi> Session<B> {
         session
     }
 
-    /// The same session, which creates watches only while this token is valid.
+    /// Makes the session create watches only while this token is valid.
     pub(crate) fn with_token(mut self, token: Option<Bytes>) -> Self {
         self.token = token;
         self
@@ -227,7 +236,8 @@ impl<B: MemberApi> Session<B> {
 
     /// The client id of a new watch, or why it is refused.
     fn admit(&mut self, request: &pb::WatchCreateRequest) -> Result<WatchId, Cow<'static, str>> {
-        let (key, end) = (&request.key, &request.range_end);
+        let key = &request.key;
+        let end = &request.range_end;
         // Such a client has lost its revision, and must read the keys again.
         if request.start_revision < 0 {
             return Err(errors::COMPACTED.text.into());
@@ -235,6 +245,7 @@ impl<B: MemberApi> Session<B> {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().into());
         }
+
         let backend = &self.edge.backend;
         let is_valid = self.token.as_ref().map_or(Ok(()), |token| backend.check_token(token));
         let permitted = is_valid.and_then(|()| backend.check_watch(&watch_range(key.clone(), end.clone())));
@@ -244,6 +255,7 @@ impl<B: MemberApi> Session<B> {
             }
             return Err(go_error(&status).into());
         }
+
         // An end of one zero byte stands for all keys from `key` on.
         if !end.is_empty() && end.as_ref() != b"\0" && end <= key {
             return Err(errors::watch::EMPTY_RANGE.into());
@@ -251,6 +263,7 @@ impl<B: MemberApi> Session<B> {
         if self.watches.len() >= self.edge.limits.watches_per_stream_max {
             return Err(errors::watch::TOO_MANY.into());
         }
+
         if request.watch_id != 0 {
             let taken = self.ids.contains_key(&request.watch_id);
             return if taken { Err(errors::watch::DUPLICATE_ID.into()) } else { Ok(request.watch_id) };
@@ -258,8 +271,9 @@ impl<B: MemberApi> Session<B> {
         while self.ids.contains_key(&self.next_id) {
             self.next_id += 1;
         }
+        let id = self.next_id;
         self.next_id += 1;
-        Ok(self.next_id - 1)
+        Ok(id)
     }
 
     fn cancel(&mut self, id: WatchId) {
@@ -275,9 +289,10 @@ impl<B: MemberApi> Session<B> {
         let mut idle = Vec::new();
         for watch in self.ids.values() {
             let Some(state) = self.watches.get_mut(watch) else { continue };
-            if std::mem::replace(&mut state.is_idle, true) && state.progress_notify {
+            if state.is_idle && state.progress_notify {
                 idle.push(*watch);
             }
+            state.is_idle = true;
         }
         for watch in idle {
             self.send(WatchControl::Progress(Some(watch)));
@@ -331,11 +346,12 @@ impl<B: MemberApi> Session<B> {
         self.controls.taken_events(events.len());
         let Some(watch) = self.watches.get_mut(&watch) else { return };
         watch.is_idle = false;
-        let (id, prev_kv, fragment) = (watch.id, watch.prev_kv, watch.fragment);
+        let Watch { id, prev_kv, fragment, .. } = *watch;
         let shared = encoded.of(events, prev_kv);
         if let Some(account) = self.edge.backend.account() {
             account.count_events(&watch.prefix, events.len(), shared.len());
         }
+
         let answer = self.answer(id, revision);
         if fragment && answer.encoded_len() + shared.len() > self.edge.limits.watch_response_bytes_max {
             let events = events.iter().map(|event| convert::event(event, prev_kv)).collect();
