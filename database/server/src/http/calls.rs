@@ -298,7 +298,8 @@ impl<B: MemberApi> Calls<B> {
     /// Ends the streams of a client, and makes it connect elsewhere.
     fn shed(&mut self, http: &mut Connection) {
         let status = self.stalled();
-        if !std::mem::replace(&mut self.is_sent_away, true) {
+        if !self.is_sent_away {
+            self.is_sent_away = true;
             http.go_away();
             self.pending.push(Pending::other(tokio::time::sleep(SHED_GRACE).map(|()| Completed::Shed)));
         }
@@ -325,6 +326,7 @@ impl<B: MemberApi> Calls<B> {
             Ok(method) => method,
             Err(status) => return send_status(http, stream, &status),
         };
+
         let mut rpc = self.dispatch.counters.start(method);
         if !methods::is_diagnostic(method) {
             self.needs_service = true;
@@ -340,6 +342,7 @@ impl<B: MemberApi> Calls<B> {
         if !requires_leader(&request) || self.dispatch.edge.backend.has_joined() {
             return self.admit(http, stream, rpc, &request, encoding);
         }
+
         let backend = Arc::clone(&self.dispatch.edge.backend);
         self.pending.push(Pending::other(async move {
             backend.wait_to_join().await;
@@ -373,6 +376,7 @@ impl<B: MemberApi> Calls<B> {
             }
             admitted => admitted.err(),
         };
+
         // This is all that authentication costs while it is disabled.
         let credentials = self.dispatch.edge.backend.is_guarded().then(|| self.credentials(request));
         let requires_leader = requires_leader(request);
@@ -384,7 +388,8 @@ impl<B: MemberApi> Calls<B> {
             }
             RpcMethod::LeaseKeepAlive => {
                 http.begin_answer(stream);
-                let (inbound, credentials) = (Inbound::new(encoding), self.credentials(request));
+                let inbound = Inbound::new(encoding);
+                let credentials = self.credentials(request);
                 self.insert(
                     stream,
                     rpc,
@@ -435,17 +440,20 @@ impl<B: MemberApi> Calls<B> {
                 let known_bytes = request.bytes;
                 // A revision that ends a large lease needs more room than any client's request.
                 let bytes_max = if is_from_standby { CHANGE_BYTES_MAX } else { limits.message_bytes_max() };
-                let pushed = request.push(data, bytes_max);
+                let mut pushed = request.push(data, bytes_max);
                 self.partial_bytes += request.bytes - known_bytes;
-                let is_over = !ended && self.partial_bytes > limits.partial_request_bytes_max;
-                match pushed.err().or_else(|| is_over.then(|| errors::TOO_MANY_REQUESTS.status())) {
-                    Some(status) => {
+                if pushed.is_ok() && !ended && self.partial_bytes > limits.partial_request_bytes_max {
+                    pushed = Err(errors::TOO_MANY_REQUESTS.status());
+                }
+
+                match pushed {
+                    Err(status) => {
                         if let Some(call) = self.remove(stream) {
                             self.reject(http, stream, call.rpc, &status);
                         }
                     }
-                    None if ended => self.respond(http, stream),
-                    None => {}
+                    Ok(()) if ended => self.respond(http, stream),
+                    Ok(()) => {}
                 }
             }
             Some(CallState::Identifying(StreamingCall::Watch { inbound, .. })) => inbound.push(data, ended),
@@ -501,7 +509,9 @@ impl<B: MemberApi> Calls<B> {
         if !self.has_room(http, stream) {
             http.want_room(stream, self.dispatch.edge.limits.send_buffer_bytes_max);
             let blocked = self.blocked.entry(stream).or_default();
-            *blocked = source.or(blocked.take());
+            if source.is_some() {
+                *blocked = source;
+            }
         } else if let Some(source) = source {
             self.pending.push(source);
         }

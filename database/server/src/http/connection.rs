@@ -54,17 +54,21 @@ impl<B: MemberApi> ClientConnection<B> {
     /// port is open causes none.
     async fn serve(&mut self, socket: Accepted) -> Result<(), String> {
         let dispatch = Arc::clone(&self.dispatch);
-        let (limits, health) = (&dispatch.edge.limits, &dispatch.edge.metrics.health);
+        let limits = &dispatch.edge.limits;
+        let health = &dispatch.edge.metrics.health;
         if let Accepted::Tcp(stream) = &socket {
             tune(stream);
             if self.door.accepts_plain && !begins_with_tls(stream, limits.head_timeout).await {
-                (self.tls, self.door.is_tls) = (None, false);
+                self.tls = None;
+                self.door.is_tls = false;
             }
         }
+
         let opened = timeout(limits.handshake_timeout, self.open(socket)).await;
         let opened =
             opened.map_err(|_| "the TLS handshake took too long")?.map_err(|error| explain(&error))?;
         let Some((stream, credentials)) = opened else { return Ok(()) };
+
         let sniffed = timeout(limits.head_timeout, sniff(stream)).await.map_err(|_| "no request came")?;
         let own = Arc::new(dispatch.for_client(self.client, credentials.common_name.as_deref()));
         let gateway = Gateway { dispatch: own, door: self.door.clone() };
@@ -107,7 +111,8 @@ impl<B: MemberApi> ClientConnection<B> {
             Arc::make_mut(&mut config).alpn_protocols.sort_by_key(|protocol| protocol == b"h2");
         }
         let stream = TlsAcceptor::from(config).accept(stream).await?;
-        let chain = stream.get_ref().1.peer_certificates().filter(|_| self.certificate_users);
+        let (_, session) = stream.get_ref();
+        let chain = if self.certificate_users { session.peer_certificates() } else { None };
         let common_name = chain.and_then(|chain| common_name(chain.first()?)).map(Arc::from);
         Ok(Some((Box::new(stream), Credentials { token: None, common_name })))
     }

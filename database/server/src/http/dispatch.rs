@@ -77,7 +77,7 @@ impl<B: MemberApi> Dispatch<B> {
         }
     }
 
-    /// The same for the client at an address, with the name in its certificate.
+    /// The copy for the client at an address, with the name in its certificate.
     pub fn for_client(&self, address: IpAddr, name: Option<&str>) -> Self {
         Dispatch {
             edge: Arc::clone(&self.edge).with_backend(self.edge.backend.for_client(address, name)),
@@ -114,9 +114,8 @@ impl<B: MemberApi> Dispatch<B> {
         if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
             return Err(errors::INVALID_CLIENT_API_VERSION.status());
         }
-        if version.is_some_and(|it| it.starts_with(MOVE_CLIENT.as_bytes()))
-            && self.edge.backend.shown_cluster().is_some()
-        {
+        let is_follower = version.is_some_and(|version| version.starts_with(MOVE_CLIENT.as_bytes()));
+        if is_follower && self.edge.backend.shown_cluster().is_some() {
             return Err(Status::failed_precondition(
                 "synod: this cluster follows another one itself; finish that move first",
             ));
@@ -197,10 +196,11 @@ impl<B: MemberApi> Dispatch<B> {
         deadline: Option<tokio::time::Instant>,
         caller: Option<CallerFuture>,
     ) -> Result<Dispatched, Status> {
-        let (permit, edge) = ((self.line_permit()?, self.byte_permit(&message)?), self.edge_for(caller));
+        let permits = (self.line_permit()?, self.byte_permit(&message)?);
+        let edge = self.edge_for(caller);
         let (client, gone) = oneshot::channel();
         let task = tokio::spawn(async move {
-            let _permit = permit;
+            let _permits = permits;
             let edge = edge.await?;
             let entry = begin_change(&edge, method, &message)?.map(Entry::untimed);
             recorded(entry, handler(edge, message, WaitingClient { gone, deadline })).await
@@ -229,6 +229,7 @@ impl<B: MemberApi> Dispatch<B> {
             let abort = AbortOnDrop(task.abort_handle());
             return Ok(Dispatched::LargeRange(join(task), abort));
         }
+
         // A serializable read waits for nothing. If a backend waits anyway, the read is repeated
         // below, which does no harm.
         if request.serializable
@@ -237,6 +238,7 @@ impl<B: MemberApi> Dispatch<B> {
         {
             return Ok(Dispatched::Ready(response?, begin(&self.edge, RpcMethod::Range, &message)));
         }
+
         let edge = self.edge_for(caller);
         Ok(Dispatched::Pending(Box::pin(async move {
             let _permit = permit;
@@ -252,8 +254,10 @@ impl<B: MemberApi> Dispatch<B> {
         message: Bytes,
         caller: Option<Caller>,
     ) -> Result<(Pieces, AbortOnDrop), Status> {
-        let (permit, (sender, messages)) = (self.byte_permit(&message)?, mpsc::channel(1));
+        let permit = self.byte_permit(&message)?;
+        let (sender, messages) = mpsc::channel(1);
         let read = KvService(self.edge_of(caller)).range_stream(decode(message)?, sender)?;
+        // The task keeps the permit until the range is read.
         let task = tokio::spawn(read.map(move |()| drop(permit)));
         Ok((messages, AbortOnDrop(task.abort_handle())))
     }
@@ -305,13 +309,15 @@ fn begin<B: MemberApi>(edge: &Edge<B>, method: RpcMethod, request: &Bytes) -> Op
     edge.backend.account().map(|account| Arc::clone(account).begin(method, request))
 }
 
-/// The same for a call that may be a change. It fails if that could not be logged.
+/// Begins the record of a call that may be a change. It fails if that could not be logged.
 fn begin_change<B: MemberApi>(
     edge: &Edge<B>,
     method: RpcMethod,
     request: &Bytes,
 ) -> Result<Option<Entry>, Status> {
-    edge.backend.account().map_or(Ok(()), |account| account.check_audit(method, request))?;
+    if let Some(account) = edge.backend.account() {
+        account.check_audit(method, request)?;
+    }
     Ok(begin(edge, method, request))
 }
 

@@ -75,10 +75,13 @@ impl Door {
     /// The refusal of a request by a name that is not this server's. A web page may have made its
     /// own name point here (CVE-2018-5702). With TLS the certificate prevents that.
     pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<Body>> {
-        let hosts = self.access.hosts.as_ref().filter(|_| !self.is_tls)?;
+        if self.is_tls {
+            return None;
+        }
+        let hosts = self.access.hosts.as_ref()?;
         let host @ Host(name) = Host::of(host.unwrap_or(""));
         let is_local = host.is_literal() || !name.contains('.');
-        if hosts.iter().any(|name| host.matches(name)) || self.accepts_local_names && is_local {
+        if hosts.iter().any(|name| host.matches(name)) || (self.accepts_local_names && is_local) {
             return None;
         }
         let body = format!(
@@ -92,8 +95,8 @@ impl Door {
     /// response: browsers send a plain POST, and open a WebSocket, without asking first.
     pub fn refuse_origin(&self, request: &HeaderMap) -> Option<Response<Body>> {
         let refusal = "Pages of this origin may not call this server. If they may, add it to --cors.\n";
-        (self.access.origins.is_some() && self.is_foreign_page(request))
-            .then(|| plain::text(StatusCode::FORBIDDEN, refusal))
+        let is_kept_out = self.access.origins.is_some() && self.is_foreign_page(request);
+        is_kept_out.then(|| plain::text(StatusCode::FORBIDDEN, refusal))
     }
 
     /// Waits until the gateway may open another call.

@@ -59,6 +59,7 @@ pub async fn serve<B: MemberApi>(gateway: Gateway<B>, stream: Replay<Stream>) ->
         .half_close(true)
         // Go writes names in title case, and scripts search for `Content-Length` and the like.
         .title_case_headers(true);
+
     let session =
         Arc::new(Session { gateway, is_open_ended: AtomicBool::new(false), upgrade: Mutex::new(None) });
     let shared = Arc::clone(&session);
@@ -67,6 +68,7 @@ pub async fn serve<B: MemberApi>(gateway: Gateway<B>, stream: Replay<Stream>) ->
         shared.is_open_ended.store(gateway::is_open_ended(request.uri().path()), Ordering::Relaxed);
         respond(Arc::clone(&shared), request).map(Ok::<_, Infallible>).boxed()
     });
+
     let stream = SharedStream(Arc::new(Mutex::new(stream)));
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream.clone()), service).with_upgrades());
     let mut has_left = poll_fn(|cx| {
@@ -89,6 +91,7 @@ pub async fn serve<B: MemberApi>(gateway: Gateway<B>, stream: Replay<Stream>) ->
             }
         }
     }
+
     let upgrade = lock(&session.upgrade).take();
     if let Some((upgrade, call)) = upgrade {
         let stream = TokioIo::new(upgrade.await?);

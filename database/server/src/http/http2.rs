@@ -180,13 +180,15 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         ready!(self.keep_alive_timer.as_mut().poll(cx));
         let limits = &self.calls.dispatch.edge.limits;
         let signs = self.wire.signs_of_life();
-        let is_silent = std::mem::replace(&mut self.signs_seen, signs) == signs;
+        let is_silent = self.signs_seen == signs;
+        self.signs_seen = signs;
         if is_silent && self.is_pinged {
             return Poll::Ready(Err(io::Error::new(
                 io::ErrorKind::TimedOut,
                 "the client did not answer a ping",
             )));
         }
+
         self.wire.http.tick();
         self.is_pinged = is_silent;
         let mut wait = limits.keep_alive_interval;

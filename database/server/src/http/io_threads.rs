@@ -72,11 +72,7 @@ impl IoThreads {
     ) where
         F: Future<Output = ()> + Send,
     {
-        // A thread that has died has no connections, and would get all new ones.
-        let thread =
-            self.started.iter().filter(|thread| thread.is_alive()).fold(&self.caller, |fewest, thread| {
-                if thread.connections() < fewest.connections() { thread } else { fewest }
-            });
+        let thread = self.with_fewest_connections();
         let count = thread.count_connection();
         if thread.stop.is_none() {
             let served = async move {
@@ -96,6 +92,18 @@ impl IoThreads {
             drop(count);
         };
         connections.spawn_on(served, &thread.runtime);
+    }
+
+    /// Among equals, the caller's thread comes first.
+    fn with_fewest_connections(&self) -> &IoThread {
+        let mut fewest = &self.caller;
+        for thread in &self.started {
+            // A thread that has died has no connections, and would get all new ones.
+            if thread.is_alive() && thread.connections() < fewest.connections() {
+                fewest = thread;
+            }
+        }
+        fewest
     }
 }
 
@@ -173,7 +181,8 @@ mod tests {
                 client.write_all(&[1]).await.unwrap();
                 client.read_exact(&mut [0]).await.unwrap();
             }
-            let (first, second) = (served.recv().await.unwrap(), served.recv().await.unwrap());
+            let first = served.recv().await.unwrap();
+            let second = served.recv().await.unwrap();
             assert_eq!(first, second);
             seen.entry(first.1).or_default().push(number);
         }
@@ -189,7 +198,8 @@ mod tests {
     #[tokio::test]
     async fn a_thread_that_has_died_gets_no_connection() {
         let mut threads = IoThreads::new(NonZeroUsize::MIN);
-        let (runtime, (stop, stopped)) = (Builder::new_current_thread().build().unwrap(), oneshot::channel());
+        let runtime = Builder::new_current_thread().build().unwrap();
+        let (stop, stopped) = oneshot::channel();
         threads.started.push(IoThread::new(runtime.handle().clone(), Some(stop)));
         let dying = thread::spawn(move || runtime.block_on(async move { panic!("a bug with {stopped:?}") }));
         assert!(dying.join().is_err());

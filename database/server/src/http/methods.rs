@@ -256,12 +256,14 @@ pub fn is_summary(method: RpcMethod, message: &[u8]) -> bool {
 /// make these calls without a login, so they are not refused.
 pub fn is_for_status(method: RpcMethod, message: &[u8]) -> bool {
     let lists = |request: AlarmRequest| request.action == AlarmAction::Get as i32;
-    message.len() <= STATUS_REQUEST_BYTES_MAX
-        && match method {
-            RpcMethod::Status | RpcMethod::MemberList => true,
-            RpcMethod::Alarm => AlarmRequest::decode(message).is_ok_and(lists),
-            _ => false,
-        }
+    if message.len() > STATUS_REQUEST_BYTES_MAX {
+        return false;
+    }
+    match method {
+        RpcMethod::Status | RpcMethod::MemberList => true,
+        RpcMethod::Alarm => AlarmRequest::decode(message).is_ok_and(lists),
+        _ => false,
+    }
 }
 
 /// Answers a call that [`is_for_status`]. Only a user learns the peer URLs.

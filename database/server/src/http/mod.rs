@@ -110,13 +110,14 @@ pub async fn serve<B: MemberApi>(
     let threads = Arc::new(IoThreads::new(options.threads));
     edge.metrics.health.io_threads().extend(threads.started());
     let dispatch = Arc::new(Dispatch::new(edge));
+
     let mut accepting = JoinSet::new();
     for mut listener in listeners {
         // In etcd the gateway is one gRPC client, so a lowered limit on streams holds for all its
         // calls together.
         let streams_max = dispatch.edge.limits.streams_max;
-        listener.door.gateway_calls = (streams_max < Limits::default().streams_max)
-            .then(|| Arc::new(Semaphore::new(streams_max as usize)));
+        let is_lowered = streams_max < Limits::default().streams_max;
+        listener.door.gateway_calls = is_lowered.then(|| Arc::new(Semaphore::new(streams_max as usize)));
         let acceptor = Acceptor {
             listener,
             dispatch: Arc::clone(&dispatch),
@@ -126,6 +127,7 @@ pub async fn serve<B: MemberApi>(
         };
         accepting.spawn(acceptor.run());
     }
+
     tokio::select! {
         () = shutdown => {}
         () = watch_leader(backend.as_ref(), options.election_timeout, &set_leaderless) => {}
@@ -169,6 +171,7 @@ impl<B: MemberApi> Acceptor<B> {
                 Some(_) = connections.join_next() => continue,
                 () = dispatch.edge.signals.stopped() => break,
             };
+
             let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                 dispatch.edge.metrics.connections_refused.inc();
                 dispatch.refusals.log(address, "there are too many connections");
@@ -189,9 +192,12 @@ impl<B: MemberApi> Acceptor<B> {
                 Accepted::Tcp(stream) => {
                     threads.spawn(stream, &mut connections, |stream| serve(Accepted::Tcp(stream)))
                 }
-                file => drop(connections.spawn(serve(file))),
+                file => {
+                    connections.spawn(serve(file));
+                }
             }
         }
+
         drop(listener);
         let grace = dispatch.edge.limits.shutdown_grace;
         let all = async { while connections.join_next().await.is_some() {} };
@@ -214,6 +220,10 @@ async fn watch_leader<B: MemberApi>(
         leaderless_timeouts = if lacks_leader { leaderless_timeouts + 1 } else { 0 };
         let is_lost = leaderless_timeouts >= LEADERLESS_TIMEOUTS_MAX;
         // It is repeated for the streams that began under a leader who came and went since.
-        leaderless.send_if_modified(|was| std::mem::replace(was, is_lost) || is_lost);
+        leaderless.send_if_modified(|published| {
+            let was_lost = *published;
+            *published = is_lost;
+            was_lost || is_lost
+        });
     }
 }

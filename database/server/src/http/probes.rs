@@ -1,6 +1,6 @@
 //! Health probes, version and metrics over plain HTTP, as in etcd: `/health`, `/livez`,
-//! `/readyz`, `/version`, `/metrics`. `/writez` is Synod's own: it also fails at a cluster that takes
-//! no changes, so that a load balancer follows a switch to a standby.
+//! `/readyz`, `/version`, `/metrics`. `/writez` is Synod's own: it also fails at a cluster that
+//! takes no changes, so that a load balancer follows a switch to a standby.
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
@@ -32,7 +32,7 @@ enum Check {
     Shards,
     DataCorruption,
     SerializableRead,
-    /// The same read, which is left out once damage is reported: a restart would not repair that.
+    /// A serializable read that is left out once damage is reported: a restart would not repair it.
     ReadOrDamage,
     LinearizableRead,
     /// A learner refuses most calls, so a load balancer must send it no clients.
@@ -171,11 +171,13 @@ async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: boo
         return Err(format!("ALARM {}", AlarmKind::NoSpace));
     }
     // The serializable form is a liveness probe, and a restart would lose the waiting lines.
-    if let Some(refusal) = edge.backend.account().filter(|_| !serializable).and_then(|it| it.audit_refusal())
+    if !serializable && let Some(refusal) = edge.backend.account().and_then(|account| account.audit_refusal())
     {
         return Err(refusal);
     }
-    if let Some(damage) = edge.metrics.health.damage().filter(|_| counts(AlarmKind::Corrupt)) {
+    if let Some(damage) = edge.metrics.health.damage()
+        && counts(AlarmKind::Corrupt)
+    {
         return Err(format!("DAMAGED {damage}"));
     }
     if !serializable && edge.backend.position().leader.is_none() {
@@ -201,6 +203,7 @@ async fn checks<B: MemberApi>(
     if !rest.is_empty() && chosen.is_empty() {
         return plain::not_found();
     }
+
     let mut report = String::new();
     let mut status = StatusCode::OK;
     for check in chosen {
@@ -219,6 +222,7 @@ async fn checks<B: MemberApi>(
             }
         }
     }
+
     if status == StatusCode::OK {
         let verbose = values(uri, "verbose").next().is_some();
         report = if verbose { report + "ok\n" } else { "ok\n".to_owned() };
@@ -227,7 +231,8 @@ async fn checks<B: MemberApi>(
 }
 
 fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed: bool) {
-    let (name, kind) = (("name", check.name()), ("type", probe));
+    let name = ("name", check.name());
+    let kind = ("type", probe);
     metrics.check_results.get_or_create(&[name, kind]).set(i64::from(has_passed));
     for (status, applies) in [("success", has_passed), ("error", !has_passed)] {
         metrics.checks.get_or_create(&[name, ("status", status), kind]).inc_by(u64::from(applies));
@@ -243,8 +248,10 @@ async fn metrics<B: MemberApi>(edge: &Edge<B>, headers: &HeaderMap) -> Response<
     {
         edge.metrics.keys.set(keys);
     }
-    let (identity, position) = (edge.backend.identity(), edge.backend.position());
+    let identity = edge.backend.identity();
+    let position = edge.backend.position();
     edge.metrics.observe_as(edge.backend.etcd_version(), identity, position, status.as_ref());
+
     let exposition = edge.metrics.expose();
     let response = if accepts_gzip(headers) {
         plain::with_header(plain::document(CONTENT_TYPE, gzip(&exposition)), header::CONTENT_ENCODING, "gzip")

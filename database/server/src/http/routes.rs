@@ -50,7 +50,8 @@ async fn route<B: MemberApi>(gateway: &Gateway<B>, call: &PlainCall, input: Inpu
 /// `/debug/vars`: those of etcd's variables that have a meaning here, under etcd's names. Go's
 /// memory statistics do not apply. The command line is left out, because the path needs no user.
 fn debug_vars(backend: &impl MemberApi) -> Response<Body> {
-    let (id, position) = (backend.identity().member_id, backend.position());
+    let id = backend.identity().member_id;
+    let position = backend.position();
     let variables = json!({
         "file_descriptor_limit": getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
         "raft.status": {

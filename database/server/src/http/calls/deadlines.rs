@@ -53,9 +53,12 @@ impl DeadlineTimer {
 impl<B: MemberApi> Calls<B> {
     /// Ends the calls whose deadlines have passed. Returns whether the timer has fired.
     pub fn poll_deadlines(&mut self, http: &mut Connection, cx: &mut Context<'_>) -> bool {
-        if self.deadline_timer.0.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_none() {
+        let Some(timer) = &mut self.deadline_timer.0 else { return false };
+        if timer.as_mut().poll(cx).is_pending() {
             return false;
         }
+        self.deadline_timer.0 = None;
+
         let now = Instant::now();
         self.end_all(http, &deadline_exceeded(), |call| {
             call.rpc.deadline.is_some_and(|deadline| deadline <= now)

@@ -36,9 +36,13 @@ impl<B: MemberApi> Calls<B> {
         pieces: Pieces,
     ) {
         let mut call = self.open.get_mut(&stream);
-        if let (Some(entry), Some(Ok(piece))) = (call.as_mut().and_then(|it| it.rpc.entry.as_mut()), &piece) {
+        if let Some(call) = &mut call
+            && let Some(entry) = &mut call.rpc.entry
+            && let Some(Ok(piece)) = &piece
+        {
             entry.bytes_out += piece.len();
         }
+
         match (call.map(|call| &mut call.state), piece) {
             (Some(CallState::SendingRange { bytes_left }), Some(Ok(piece))) if piece.len() <= *bytes_left => {
                 *bytes_left -= piece.len();

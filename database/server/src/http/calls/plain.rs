@@ -34,6 +34,7 @@ impl<B: MemberApi> Calls<B> {
         let (Ok(method), Ok(uri), Some(respond)) = (method, uri, &self.responder) else {
             return http.answer_plainly(stream, "400", &[], Bytes::new());
         };
+
         let (sender, mut input) = mpsc::unbounded_channel();
         let (open, mut closed) = oneshot::channel();
         self.plain.insert(stream, PlainRequest { input: Some(sender), bytes: 0, _open: open });
@@ -64,11 +65,16 @@ impl<B: MemberApi> Calls<B> {
             self.plain.remove(&stream);
             return http.reset(stream, Code::ENHANCE_YOUR_CALM);
         }
+
         request.bytes += data.len();
-        if let Some(input) = request.input.take_if(|_| ended || !data.is_empty()) {
+        if let Some(input) = &request.input
+            && (ended || !data.is_empty())
+        {
             // The handler may have stopped reading.
             let _ = input.send(data);
-            request.input = (!ended).then_some(input);
+        }
+        if ended {
+            request.input = None;
         }
     }
 
@@ -81,7 +87,8 @@ impl<B: MemberApi> Calls<B> {
         closed: oneshot::Receiver<()>,
     ) {
         let (head, mut body) = response.into_parts();
-        let (status, fields) = (head.status.as_str(), fields(&head.headers));
+        let status = head.status.as_str();
+        let fields = fields(&head.headers);
         if body.size_hint().exact().is_none() {
             http.begin_plain_answer(stream, status, &fields);
             return self.wait_for_plain_data(http, stream, body, closed);

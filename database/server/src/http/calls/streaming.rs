@@ -90,8 +90,11 @@ impl<B: MemberApi> Calls<B> {
         if let Err(status) = &permit {
             return end(http, stream, rpc, status);
         }
-        let caller = self.dispatch.identify(rpc.method, credentials).inspect(move |_| drop(permit));
-        self.pending.push(Pending::other(caller.map(move |caller| Completed::Caller(stream, caller))));
+        let identified = self.dispatch.identify(rpc.method, credentials).map(move |caller| {
+            drop(permit);
+            Completed::Caller(stream, caller)
+        });
+        self.pending.push(Pending::other(identified));
         self.insert(stream, rpc, CallState::Identifying(call));
     }
 
@@ -124,16 +127,18 @@ impl<B: MemberApi> Calls<B> {
         if let (Some(request), Ok(caller)) = (request, caller.clone().transpose()) {
             rpc.entry = self.dispatch.begin_stream(rpc.method, request, caller).map(Box::new);
         }
+
         let started = match call {
             StreamingCall::Watch { inbound, requires_leader, token } => {
-                return match self.watch_session(requires_leader, caller) {
+                match self.watch_session(requires_leader, caller) {
                     Ok((session, outputs)) => {
                         let session = Box::new(session.with_token(token));
                         let state = CallState::Watch { inbound, requires_leader, session };
                         self.start_watch(http, stream, rpc, state, outputs);
                     }
                     Err(status) => end(http, stream, rpc, &status),
-                };
+                }
+                return;
             }
             StreamingCall::Snapshot(format, lost) => caller.transpose().and_then(|_| {
                 let backend = &self.dispatch.edge.backend;
@@ -153,7 +158,8 @@ impl<B: MemberApi> Calls<B> {
             }),
             StreamingCall::Record(request) => caller.transpose().and_then(|_| {
                 let service = InspectService(Arc::clone(&self.dispatch.edge));
-                Ok((service.begin_recording(&decode(request)?)?, CallState::Recording))
+                let records = service.begin_recording(&decode(request)?)?;
+                Ok((records, CallState::Recording))
             }),
         };
         match started {

@@ -63,7 +63,9 @@ impl PartialRequest {
     }
 
     fn finish(self) -> Result<Bytes, Status> {
-        self.refusal.map_or(Ok(()), Err)?;
+        if let Some(refusal) = self.refusal {
+            return Err(refusal);
+        }
         self.messages.end().map_err(message_status)?;
         self.message.ok_or_else(|| Status::internal("grpc: the request has no message"))
     }
@@ -77,14 +79,20 @@ impl<B: MemberApi> Calls<B> {
         };
         // Authentication may have been enabled since the request began.
         let is_guarded = self.dispatch.edge.backend.is_guarded();
-        let credentials = request.credentials.take().or_else(|| is_guarded.then(|| self.credentials.clone()));
+        let mut credentials = request.credentials.take();
+        if credentials.is_none() && is_guarded {
+            credentials = Some(self.credentials.clone());
+        }
         let PartialRequest { snapshot_format, is_synod, requires_leader, .. } = request;
         let lost_shards = request.lost_shards.take();
         let message = match request.finish() {
             Ok(message) => message,
             Err(status) => return self.reject(http, stream, rpc, &status),
         };
-        let credentials = credentials.filter(|_| !methods::is_summary(rpc.method, &message));
+        if credentials.is_some() && methods::is_summary(rpc.method, &message) {
+            credentials = None;
+        }
+
         let dispatch = &self.dispatch;
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
         let dispatched = match methods::handler(rpc.method) {
@@ -114,18 +122,14 @@ impl<B: MemberApi> Calls<B> {
                 return self.identify_and_start(http, stream, rpc, call, credentials);
             }
             Handler::Record => {
-                return self.identify_and_start(
-                    http,
-                    stream,
-                    rpc,
-                    StreamingCall::Record(message),
-                    credentials,
-                );
+                let call = StreamingCall::Record(message);
+                return self.identify_and_start(http, stream, rpc, call, credentials);
             }
             Handler::Watch | Handler::LeaseKeepAlive => {
                 unreachable!("expected a method with one request message, found {:?}", rpc.method)
             }
         };
+
         match dispatched {
             Err(status) => self.reject(http, stream, rpc, &status),
             Ok(Dispatched::Ready(response, entry)) => {
@@ -141,8 +145,8 @@ impl<B: MemberApi> Calls<B> {
                 self.insert(stream, rpc, CallState::Responding);
             }
             Ok(Dispatched::LargeRange(response, task)) => {
-                self.pending
-                    .push(Pending::other(response.map(move |response| Completed::Range(stream, response))));
+                let completed = response.map(move |response| Completed::Range(stream, response));
+                self.pending.push(Pending::other(completed));
                 self.insert(stream, rpc, CallState::ReadingRange { _task: task });
             }
             Ok(Dispatched::InLine(response, client)) => {
@@ -169,13 +173,8 @@ impl<B: MemberApi> Calls<B> {
                 rpc.end(Code::Ok);
             }
             Ok(RangeMessage::InPieces { bytes, pieces }) => {
-                self.start_pieces(
-                    http,
-                    stream,
-                    rpc,
-                    pieces,
-                    CallState::SendingRange { bytes_left: bytes as usize },
-                );
+                let state = CallState::SendingRange { bytes_left: bytes as usize };
+                self.start_pieces(http, stream, rpc, pieces, state);
                 http.begin_message(stream, bytes);
             }
             Err(status) => end(http, stream, rpc, &status),
@@ -213,7 +212,9 @@ fn snapshot_format(head: &Request) -> SnapshotFormat {
 pub(super) fn lost_shards(value: &[u8]) -> Result<(u64, Vec<usize>), Status> {
     let parse = || {
         let mut numbers = str::from_utf8(value).ok()?.split(',');
-        Some((numbers.next()?.parse().ok()?, numbers.map(|rank| rank.parse().ok()).collect::<Option<_>>()?))
+        let planned = numbers.next()?.parse().ok()?;
+        let ranks = numbers.map(|rank| rank.parse().ok()).collect::<Option<_>>()?;
+        Some((planned, ranks))
     };
     parse().ok_or_else(|| {
         Status::invalid_argument("synod: expected numbers and commas in the header lost-shards")

@@ -110,9 +110,10 @@ impl Call {
                 self.messages.push(data);
             }
             Event::End { end, .. } | Event::Response { response: Response { end, .. }, ended: true, .. } => {
-                let (code, text) =
-                    end.map_or((Code::Unknown as u32, String::new()), |end| (end.code, end.text()));
-                self.status = Some(Status::new(Code::from(code as i32), text));
+                self.status = Some(match end {
+                    Some(end) => Status::new(Code::from(end.code as i32), end.text()),
+                    None => Status::unknown(""),
+                });
             }
             Event::Reset { .. } => {
                 self.status.get_or_insert_with(|| Status::internal("synod: the response broke off"));

@@ -52,7 +52,11 @@ impl Exchange {
     ) -> Result<Option<Exchange>, Status> {
         let mut requests =
             Requests::new(descriptor(method).input(), json::request_bytes_max(&dispatch.edge.limits), input);
-        let waiting = async { (poll_fn(|cx| requests.poll_next(cx)).await, door.gateway_turn().await) };
+        let waiting = async {
+            let first = poll_fn(|cx| requests.poll_next(cx)).await;
+            let turn = door.gateway_turn().await;
+            (first, turn)
+        };
         let (first, turn) = match deadline {
             None => waiting.await,
             // Timers count milliseconds, and would miss a shorter timeout.
@@ -64,6 +68,7 @@ impl Exchange {
             // As in etcd, an empty body is an empty request.
             first => first.unwrap_or_default(),
         };
+
         let mut call = Call::start(dispatch, method.path(), metadata, &first);
         if method.kind() != Kind::BidiStream {
             call.end_requests();
@@ -92,7 +97,8 @@ impl Exchange {
                 self.forward_requests(cx)?;
                 let was_full = !self.call.has_room();
                 let response = self.call.poll_next(cx);
-                if response.is_ready() || !(was_full && self.call.has_room()) {
+                let has_new_room = was_full && self.call.has_room();
+                if response.is_ready() || !has_new_room {
                     return response;
                 }
             }

@@ -12,8 +12,8 @@ use tonic::Status;
 
 use crate::api::Limits;
 
-/// A larger response is written on another thread. This one also serves other clients, and may carry
-/// the messages between members.
+/// A larger response is written on another thread. This one also serves other clients, and may
+/// carry the messages between members.
 const INLINE_BYTES_MAX: usize = 256 * 1024;
 
 /// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.

@@ -50,9 +50,12 @@ pub fn deadline(headers: &HeaderMap, now: Instant) -> Result<Option<Instant>, St
     // Unlike gRPC the gateway takes more than eight digits.
     let unit = parse_timeout(&[b'1', *unit]).ok_or_else(invalid)?;
     let count: i64 = str::from_utf8(count).ok().and_then(|count| count.parse().ok()).ok_or_else(invalid)?;
+    if count == 0 {
+        return Ok(None);
+    }
     // A timeout that overflows would take centuries.
     let nanoseconds = u64::try_from(unit.as_nanos() * u128::from(count.max(0).unsigned_abs())).ok();
-    Ok(nanoseconds.filter(|_| count != 0).map(|nanoseconds| now + Duration::from_nanos(nanoseconds)))
+    Ok(nanoseconds.map(|nanoseconds| now + Duration::from_nanos(nanoseconds)))
 }
 
 #[cfg(test)]

@@ -62,8 +62,8 @@ impl<B: MemberApi> Gateway<B> {
         }
         let answer = if method != ::http::Method::POST && find(uri.path()).is_some() {
             Answer::refusal(&Status::unimplemented("Method Not Allowed"), false)
-        } else if let Some(called) =
-            find(uri.path()).filter(|called| self.is_announced_too_large(*called, headers))
+        } else if let Some(called) = find(uri.path())
+            && self.is_announced_too_large(called, headers)
         {
             Answer::refusal(&errors::REQUEST_TOO_LARGE.status(), called.kind() != Kind::Unary)
         } else {
@@ -161,15 +161,18 @@ impl Answer {
 
 /// Clients of etcd 3.5 read `error`, later ones `message`. Scripts match the order of the fields.
 fn unary_error(status: &Status) -> String {
-    let (code, text) = (status.code() as i32, json!(status.message()));
+    let code = status.code() as i32;
+    let text = json!(status.message());
     format!(r#"{{"error":{text},"code":{code},"message":{text}}}"#)
 }
 
 /// Clients of etcd 3.5 read `grpc_code`, later ones `code`.
 fn stream_error(status: &Status) -> String {
-    let (code, text) = (status.code() as i32, json!(status.message()));
+    let code = status.code() as i32;
+    let text = json!(status.message());
     let http = http_status(status.code());
-    let (number, reason) = (http.as_u16(), http.canonical_reason().unwrap_or_default());
+    let number = http.as_u16();
+    let reason = http.canonical_reason().unwrap_or_default();
     format!(
         r#"{{"error":{{"grpc_code":{code},"http_code":{number},"message":{text},"http_status":"{reason}","code":{code}}}}}"#
     )

@@ -22,11 +22,13 @@ impl<B: MemberApi> Gateway<B> {
         deadline: Option<Instant>,
         input: Input,
     ) -> Response<Body> {
-        let (mut metadata, method) = (Metadata::read(headers), find(path));
+        let mut metadata = Metadata::read(headers);
+        let method = find(path);
         // A browser shows its user's ticket for the pages of any site.
         if method.is_none() || headers.contains_key(header::ORIGIN) {
             return self.call(path, metadata, deadline, input).await.into_response();
         }
+
         let field = headers.get(header::AUTHORIZATION).and_then(|field| field.to_str().ok());
         let login = match field.filter(|field| Negotiated::is_offer(field)) {
             Some(offer) => Some(self.log_in(offer, deadline).await),
@@ -59,6 +61,7 @@ impl<B: MemberApi> Gateway<B> {
                 answer => (answer, None),
             },
         };
+
         let mut response = answer.into_response();
         let is_refused = response.status() == StatusCode::UNAUTHORIZED;
         let challenge = if is_refused { Some(challenge.to_owned()) } else { reply };
@@ -70,10 +73,11 @@ impl<B: MemberApi> Gateway<B> {
 
     async fn log_in(&self, offer: &str, deadline: Option<Instant>) -> Result<Negotiated, Status> {
         let login = self.dispatch.edge.backend.negotiate(offer);
-        Ok(match deadline {
+        let login = match deadline {
             Some(deadline) => timeout_at(deadline, login).await.map_err(|_| deadline_exceeded())?,
             None => login.await,
-        }?)
+        };
+        Ok(login?)
     }
 }
 

@@ -50,11 +50,15 @@ pub fn handshake(method: &Method, headers: &HeaderMap) -> Response<Body> {
         return text(StatusCode::METHOD_NOT_ALLOWED, "Expected the method GET for a WebSocket.\n");
     }
     let has_version = items(headers, header::SEC_WEBSOCKET_VERSION, ',').any(|version| version == VERSION);
-    let Some(key) = headers.get(header::SEC_WEBSOCKET_KEY).filter(|key| has_version && !key.is_empty())
-    else {
-        let expected = "Expected Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key.\n";
-        return with_header(text(StatusCode::BAD_REQUEST, expected), header::SEC_WEBSOCKET_VERSION, VERSION);
+    let key = match headers.get(header::SEC_WEBSOCKET_KEY) {
+        Some(key) if has_version && !key.is_empty() => key,
+        _ => {
+            let expected = "Expected Sec-WebSocket-Version: 13 and a Sec-WebSocket-Key.\n";
+            let refusal = text(StatusCode::BAD_REQUEST, expected);
+            return with_header(refusal, header::SEC_WEBSOCKET_VERSION, VERSION);
+        }
     };
+
     let accept = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &[key.as_bytes(), KEY_SUFFIX].concat()));
     let mut response = Response::builder()
         .status(StatusCode::SWITCHING_PROTOCOLS)
@@ -162,11 +166,13 @@ async fn close(
 fn metadata(door: &Door, headers: &HeaderMap) -> Metadata {
     let mut metadata = Metadata::read(headers);
     let mut protocols = items(headers, header::SEC_WEBSOCKET_PROTOCOL, ',');
-    let offered = protocols.next().filter(|first| *first == BEARER).and_then(|_| protocols.next());
+    let offered = if protocols.next() == Some(BEARER) { protocols.next() } else { None };
     // A browser adds the cookie for any page, which must not act in the user's name for that.
-    let cookie = items(headers, header::COOKIE, ';')
-        .find_map(|cookie| cookie.strip_prefix("token="))
-        .filter(|_| !door.is_foreign_page(headers));
+    let cookie = if door.is_foreign_page(headers) {
+        None
+    } else {
+        items(headers, header::COOKIE, ';').find_map(|cookie| cookie.strip_prefix("token="))
+    };
     let token = |token: &str| Bytes::copy_from_slice(token.trim_matches('"').as_bytes());
     metadata.token = offered.map(token).or(metadata.token).or(cookie.map(token));
     metadata

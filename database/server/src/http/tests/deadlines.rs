@@ -25,7 +25,8 @@ fn a_call_ends_at_its_deadline_and_others_go_on() {
         }
         world.check();
         let status = |stream| world.client.streams[&stream].status;
-        let (exceeded, internal) = (Some(Code::DeadlineExceeded as u32), Some(Code::Internal as u32));
+        let exceeded = Some(Code::DeadlineExceeded as u32);
+        let internal = Some(Code::Internal as u32);
         assert_eq!([patient, first, second, malformed].map(status), [None, exceeded, exceeded, internal]);
         assert_eq!(world.connection.calls.open.keys().collect::<Vec<_>>(), [&patient]);
     });

@@ -158,7 +158,8 @@ fn cancelled_streams_give_their_bytes_back_to_the_connection() {
         world.socket.make_room(usize::MAX);
         for _ in 0..50 {
             // The first request is not answered, so the others wait.
-            let (renewing, watching) = (world.renew(1_000), world.watch(1_000));
+            let renewing = world.renew(1_000);
+            let watching = world.watch(1_000);
             world.rest().await;
             world.client.cancel(renewing);
             world.client.cancel(watching);
@@ -194,7 +195,8 @@ fn who_takes_no_answers_costs_a_bound() {
     for (windows, room) in [(Windows::Wide, 200), (Windows::Narrow(1_000), usize::MAX)] {
         within(windows, usize::MAX, async |world| {
             world.socket.make_room(room);
-            let (renewing, watching) = (world.renew(0), world.watch(0));
+            let renewing = world.renew(0);
+            let watching = world.watch(0);
             for _ in 0..200 {
                 world.renew_more(renewing, 20);
                 world.watch_nothing(watching, 20);
@@ -256,7 +258,9 @@ fn a_silent_client_is_asked_for_a_sign_of_life_and_a_slow_one_gives_it() {
 fn the_servers_end_lets_calls_end_and_ends_streams() {
     within(Windows::Narrow(1_000), usize::MAX, async |world| {
         world.socket.make_room(usize::MAX);
-        let (put, range, watch) = (world.put(10), world.range(), world.watch(0));
+        let put = world.put(10);
+        let range = world.range();
+        let watch = world.watch(0);
         let copy = world.copy();
         world.rest().await;
         world.stop.send_replace(true);

@@ -105,8 +105,10 @@ fn limits() -> Limits {
 
 impl World {
     fn new(windows: Windows, read_bytes_max: usize, past: Instant) -> Self {
-        let (member, socket) = (Arc::new(Scripted::default()), Socket::new(read_bytes_max));
-        let ((stop, stopping), (lost, leaderless)) = (watch::channel(false), watch::channel(false));
+        let member = Arc::new(Scripted::default());
+        let socket = Socket::new(read_bytes_max);
+        let (stop, stopping) = watch::channel(false);
+        let (lost, leaderless) = watch::channel(false);
         let edge = Edge {
             backend: Arc::clone(&member),
             limits: limits(),
