@@ -26,8 +26,10 @@ pub struct Health {
     last: Mutex<Report>,
     is_restoring_shards: AtomicBool,
     is_cut_off: AtomicBool,
-    /// Whether the member sends its clients away. Each call reads the flag; connections wait.
-    shedding: (AtomicBool, watch::Sender<bool>),
+    /// Whether the member sends its clients away. Each call reads this flag.
+    is_shedding: AtomicBool,
+    /// It has the value of that flag, for the connections that wait for a change.
+    shedding: watch::Sender<bool>,
     /// The threads for client connections that were started beside the member's own runtime.
     io_threads: Mutex<Vec<Handle>>,
 }
@@ -55,7 +57,8 @@ impl Default for Health {
             last,
             is_restoring_shards: AtomicBool::new(false),
             is_cut_off: AtomicBool::new(false),
-            shedding: Default::default(),
+            is_shedding: AtomicBool::new(false),
+            shedding: watch::Sender::default(),
             io_threads: Mutex::default(),
         }
     }
@@ -107,17 +110,17 @@ impl Health {
 
     /// See [`Node::sheds_clients`](synod_database::node::Node::sheds_clients).
     pub(crate) fn is_shedding(&self) -> bool {
-        self.shedding.0.load(Ordering::Relaxed)
+        self.is_shedding.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_shedding(&self, is_shedding: bool) {
-        self.shedding.0.store(is_shedding, Ordering::Relaxed);
-        self.shedding.1.send_replace(is_shedding);
+        self.is_shedding.store(is_shedding, Ordering::Relaxed);
+        self.shedding.send_replace(is_shedding);
     }
 
     /// Resolves when the member begins or ceases to send its clients away.
     pub(crate) fn shedding_changed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut shedding = self.shedding.1.subscribe();
+        let mut shedding = self.shedding.subscribe();
         async move {
             if shedding.changed().await.is_err() {
                 std::future::pending().await

@@ -111,7 +111,8 @@ pub trait MemberApi: Send + Sync + 'static {
         None
     }
 
-    /// The same member for the client at an address, with the name in its certificate.
+    /// A backend for the client at an address, with the name in its certificate; `None` if it does
+    /// not tell clients apart.
     #[doc(hidden)]
     fn for_client(&self, address: IpAddr, name: Option<&str>) -> Option<Self>
     where
@@ -295,8 +296,8 @@ pub trait MemberApi: Send + Sync + 'static {
         Err(RequestError::Unsupported("a copy of the store"))
     }
 
-    /// As [`MemberApi::snapshot`], without the keys of some shards. These are named by their ranks in
-    /// the map of the plan `planned`.
+    /// As [`MemberApi::snapshot`], without the keys of some shards. These are named by their ranks
+    /// in the map of the plan `planned`.
     ///
     /// # Errors
     /// Also when there has been another plan.
@@ -355,7 +356,8 @@ pub trait MemberApi: Send + Sync + 'static {
         async { Err(RequestError::Unsupported("cutting a range")) }
     }
 
-    /// The keys at the `pieces - 1` places that divide the bytes of a span evenly, with repetitions.
+    /// The keys at the `pieces - 1` places that divide the bytes of a span evenly, with
+    /// repetitions.
     ///
     /// # Errors
     /// As [`MemberApi::cut_keys`].
@@ -445,7 +447,7 @@ pub trait MemberApi: Send + Sync + 'static {
         self.identify(credentials, Need::User)
     }
 
-    /// The same node, acting for a caller; `None` if it does not know of users.
+    /// A backend of this node that acts for a caller; `None` if it does not know of users.
     fn for_caller(&self, caller: Caller) -> Option<Self>
     where
         Self: Sized,
@@ -682,7 +684,7 @@ pub trait WatchControls: Send {
     /// Reports that an output with events was taken.
     fn taken(&mut self) {}
 
-    /// The same, with the number of its events.
+    /// As [`WatchControls::taken`], with the number of the output's events.
     fn taken_events(&mut self, _events: usize) {
         self.taken();
     }
@@ -717,13 +719,13 @@ pub struct Member {
 /// A hash of the keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HashKv {
-    /// The hash.
+    /// The store's hash of 64 bits, folded to the 32 of etcd's API.
     pub hash: u32,
     /// The store's newest revision.
     pub revision: Revision,
     /// The newest revision in the hash.
     pub hash_revision: Revision,
-    /// The compacted revision.
+    /// The revision at which history was last compacted; 0 if it never was.
     pub compacted: Revision,
 }
 
@@ -732,7 +734,7 @@ pub struct HashKv {
 pub struct Alarm {
     /// The member that it is about.
     pub member_id: u64,
-    /// Its kind.
+    /// The trouble that it reports.
     pub kind: AlarmKind,
 }
 

@@ -82,7 +82,8 @@ macro_rules! metrics {
                     let $field: $kind = register(&mut registry, $name, help, or_default!($($make)?));
                     $(register(&mut registry, $alias, help, $field.clone());)*
                 )*
-                let (registry, health) = (Mutex::new(registry), Health::default());
+                let registry = Mutex::new(registry);
+                let health = Health::default();
                 Metrics {
                     registry, rpc, health, apply_durations, request_durations, snapshots_sent,
                     snapshots_received, $($field),*

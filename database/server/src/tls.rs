@@ -134,7 +134,8 @@ impl ServerFiles {
         let pair = [self.cert_file.clone(), self.key_file.clone()];
         let others = self.trusted_ca_file.iter().chain(&restrictions.crl_file).cloned();
         let files = pair.into_iter().chain(others).collect();
-        let (this, restrictions) = (self.clone(), restrictions.clone());
+        let this = self.clone();
+        let restrictions = restrictions.clone();
         Ok(Arc::new(Reloadable::read(files, move || this.config(&restrictions))?))
     }
 

@@ -68,14 +68,14 @@ struct ResponseOp {
 /// The request of a method that names keys; `None` for other methods and for malformed requests.
 pub fn decode(method: RpcMethod, message: &Bytes) -> Option<Request> {
     let message = || message.clone();
-    match method {
+    let request = match method {
         RpcMethod::Range | RpcMethod::RangeStream => Message::decode(message()).map(Request::RequestRange),
         RpcMethod::Put => Message::decode(message()).map(Request::RequestPut),
         RpcMethod::DeleteRange => Message::decode(message()).map(Request::RequestDeleteRange),
         RpcMethod::Txn => Message::decode(message()).map(Request::RequestTxn),
         _ => return None,
-    }
-    .ok()
+    };
+    request.ok()
 }
 
 /// Visits the accesses of a request, in their order.
@@ -111,9 +111,13 @@ pub fn visit<'r>(request: &'r Request, response: Response<'_>, each: &mut impl F
 fn visit_txn<'r>(txn: &'r TxnRequest, response: Option<TxnResponse>, each: &mut impl FnMut(Access<'r>)) {
     let Some(TxnResponse { succeeded, responses }) = response else {
         let requests = txn.success.iter().chain(&txn.failure).filter_map(|op| op.request.as_ref());
-        return requests.for_each(|request| visit(request, Response::Unknown, each));
+        for request in requests {
+            visit(request, Response::Unknown, each);
+        }
+        return;
     };
-    for (op, response) in if succeeded { &txn.success } else { &txn.failure }.iter().zip(responses) {
+    let branch = if succeeded { &txn.success } else { &txn.failure };
+    for (op, response) in branch.iter().zip(responses) {
         let encoded = response.range.or(response.put).or(response.delete).or(response.txn);
         if let Some(request) = &op.request {
             visit(request, encoded.as_ref().map_or(Response::Unknown, Response::Encoded), each);

@@ -58,14 +58,18 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
             }
             writes
         }
-        Alarm => AlarmRequest::decode(request.clone()).is_ok_and(|it| it.action() != AlarmAction::Get),
+        Alarm => AlarmRequest::decode(request.clone()).is_ok_and(|alarm| alarm.action() != AlarmAction::Get),
         // Without a mode it only asks for the present one.
         ShardsAuto => !request.is_empty(),
-        // A backup reports its progress twice a second.
-        BackupRecords => RecordsRequest::decode(request.clone())
-            .is_ok_and(|it| !matches!(Codec::from_bytes(it.change), None | Some(RecordChange::Report(..)))),
-        MovingExchange => ExchangeRequest::decode(request.clone())
-            .is_ok_and(|it| Exchange::from_bytes(it.exchange).is_some_and(|it| it.has_steps())),
+        BackupRecords => {
+            let Ok(request) = RecordsRequest::decode(request.clone()) else { return false };
+            // A backup reports its progress twice a second.
+            !matches!(Codec::from_bytes(request.change), None | Some(RecordChange::Report(..)))
+        }
+        MovingExchange => {
+            let Ok(request) = ExchangeRequest::decode(request.clone()) else { return false };
+            Exchange::from_bytes(request.exchange).is_some_and(|exchange| exchange.has_steps())
+        }
         BackupTime | BackupFrame | BackupWriters | ScrubPass => false,
         Range | RangeStream | Watch | LeaseKeepAlive | LeaseTimeToLive | LeaseLeases | MemberList
         | Status | Hash | HashKv | Snapshot | AuthStatus | Authenticate | UserGet | UserList | RoleGet
@@ -93,19 +97,30 @@ pub fn describe(method: RpcMethod, request: &Bytes, response: Option<&Bytes>) ->
                 text += &change.to_string();
             }
         });
-        text = Some(text).filter(|text| !text.is_empty())? + "]";
+        if text.is_empty() {
+            return None;
+        }
+        text += "]";
     } else if is_change(method, request) {
         let types = descriptor(method);
         text = format!(r#""request":{}"#, Value::from(decoded(types.input(), request)?));
         let mut created = response.and_then(|response| decoded(types.output(), response)).unwrap_or_default();
         created.retain(|name, _| CREATED.contains(&name.trim_end_matches("_base64")));
-        text.extend((!created.is_empty()).then(|| format!(r#","response":{}"#, Value::from(created))));
+        if !created.is_empty() {
+            text += &format!(r#","response":{}"#, Value::from(created));
+        }
     } else {
         return None;
     }
-    let has_header = !method.names().0.starts_with("synod");
-    let header = accesses::decoded::<AnyResponse>(response.filter(|_| has_header)).and_then(|it| it.header);
-    text.extend(header.filter(|it| it.revision > 0).map(|it| format!(r#","revision":{}"#, it.revision)));
+
+    let (service, _) = method.names();
+    let has_header = !service.starts_with("synod");
+    if has_header
+        && let Some(AnyResponse { header: Some(header) }) = accesses::decoded(response)
+        && header.revision > 0
+    {
+        text += &format!(r#","revision":{}"#, header.revision);
+    }
     Some(text)
 }
 
@@ -116,9 +131,16 @@ fn change(access: &Access<'_>) -> Option<Value> {
         _ => return None,
     };
     let mut fields = Map::from_iter([("operation".to_owned(), operation.into()), key("key", access.key)]);
-    fields.extend((!access.end.is_empty()).then(|| key("range_end", access.end)));
-    fields.extend((access.lease != 0).then(|| ("lease".to_owned(), format!("{:x}", access.lease).into())));
-    fields.extend(access.deleted.map(|deleted| ("deleted".to_owned(), deleted.into())));
+    if !access.end.is_empty() {
+        let (name, end) = key("range_end", access.end);
+        fields.insert(name, end);
+    }
+    if access.lease != 0 {
+        fields.insert("lease".to_owned(), format!("{:x}", access.lease).into());
+    }
+    if let Some(deleted) = access.deleted {
+        fields.insert("deleted".to_owned(), deleted.into());
+    }
     Some(fields.into())
 }
 
@@ -143,17 +165,21 @@ fn fields(message: &DynamicMessage) -> Map<String, Value> {
     let counts = |field: &FieldDescriptor| {
         message.has_field(field) || field.kind().as_enum().is_some() || field.name() == "rank"
     };
-    let shown = kind.fields().filter(counts).filter_map(|field| {
-        let (name, value) = (field.name(), &*message.get_field(&field));
-        match (value, field.kind().as_enum()) {
-            (Field::Bytes(bytes), _) => TEXTS.contains(&name).then(|| key(name, bytes)),
-            (Field::EnumNumber(number), Some(kind)) => {
-                Some((name.to_owned(), kind.get_value(*number).map_or(json!(number), |it| it.name().into())))
-            }
-            _ => Some((name.to_owned(), plain(name, value)?)),
+    kind.fields().filter(counts).filter_map(|field| show_field(message, &field)).collect()
+}
+
+/// The name and the value of a field in a line, unless it stays out.
+fn show_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<(String, Value)> {
+    let name = field.name();
+    let value = message.get_field(field);
+    match (&*value, field.kind().as_enum()) {
+        (Field::Bytes(bytes), _) => TEXTS.contains(&name).then(|| key(name, bytes)),
+        (Field::EnumNumber(number), Some(kind)) => {
+            let choice = kind.get_value(*number).map_or(json!(number), |choice| choice.name().into());
+            Some((name.to_owned(), choice))
         }
-    });
-    shown.collect()
+        (value, _) => Some((name.to_owned(), plain(name, value)?)),
+    }
 }
 
 fn plain(name: &str, value: &Field) -> Option<Value> {

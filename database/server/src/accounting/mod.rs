@@ -24,6 +24,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use synod_api::RpcMethod;
 use synod_api::etcdserverpb::AuthenticateRequest;
+use synod_api::etcdserverpb::request_op::Request;
 use tonic::{Code, Status};
 
 use self::accesses::Response;
@@ -95,12 +96,11 @@ impl Account {
     }
 
     pub(crate) fn begin(self: Arc<Self>, method: RpcMethod, request: &Bytes) -> Entry {
-        let (began, request) = (Instant::now(), request.clone());
         Entry {
             account: self,
             method,
-            request,
-            began,
+            request: request.clone(),
+            began: Instant::now(),
             is_timed: true,
             bytes_out: 0,
             outcome: Outcome::Unknown,
@@ -109,28 +109,27 @@ impl Account {
 
     /// Counts the events that were sent to a watch of keys with this prefix.
     pub(crate) fn count_events(&self, prefix: &[u8], events: usize, bytes: usize) {
-        let (amount, now) = (Amount::new(events as u64, 0, bytes), Instant::now());
+        let amount = Amount::new(events as u64, 0, bytes);
+        let now = Instant::now();
         self.accounts.traffic().step(now).add(Kind::Events, prefix, &self.client, amount);
     }
 
     /// Counts and logs a call that has failed before its service got it.
     pub(crate) fn reject(&self, method: RpcMethod, status: &Status) {
-        self.accounts.traffic().step(Instant::now()).add(
-            Kind::Requests,
-            &[],
-            &self.client,
-            Amount::new(1, 0, 0),
-        );
+        let amount = Amount::new(1, 0, 0);
+        self.accounts.traffic().step(Instant::now()).add(Kind::Requests, &[], &self.client, amount);
         if is_refusal(status.code()) {
             self.log_refusal(method, None, status.message());
         }
     }
 
     pub(crate) fn log_refusal(&self, method: RpcMethod, key: Option<&[u8]>, why: &str) {
-        let (method, why) = (method.names().1, shorten(why.as_bytes(), CHARACTERS_MAX));
+        let (_, method) = method.names();
+        let why = shorten(why.as_bytes(), CHARACTERS_MAX);
         let note = self.accounts.refusals.note(&self.client, &format!("{method} {why}"), Instant::now());
         if let Some(repeated) = note {
-            let (key, user) = (key.map(|key| shorten(key, CHARACTERS_MAX)), self.client.user.as_deref());
+            let key = key.map(|key| shorten(key, CHARACTERS_MAX));
+            let user = self.client.user.as_deref();
             let address = self.client.address;
             tracing::warn!(method, key, user, %address, why, repeated, "refused a request");
         }
@@ -138,8 +137,10 @@ impl Account {
 
     /// Whether a request that took this long is to be logged; if so, how many were left out.
     pub(crate) fn admit_slow(&self, took: Duration, now: Instant) -> Option<u64> {
-        let lines = || self.accounts.slow_lines.lock().unwrap_or_else(PoisonError::into_inner);
-        (took > self.accounts.slow_request).then(|| lines().admit(now)).flatten()
+        if took <= self.accounts.slow_request {
+            return None;
+        }
+        self.accounts.slow_lines.lock().unwrap_or_else(PoisonError::into_inner).admit(now)
     }
 
     pub(crate) fn client(&self) -> (Option<&str>, IpAddr) {
@@ -148,25 +149,33 @@ impl Account {
 
     /// Fails if a request is a change that must not be made now, because it could not be logged.
     pub(crate) fn check_audit(&self, method: RpcMethod, request: &Bytes) -> Result<(), Status> {
-        let refusal =
-            self.audit_refusal().filter(|_| !audit::is_cure(method) && audit::is_change(method, request));
-        refusal.map_or(Ok(()), |refusal| Err(Status::unavailable(refusal)))
+        if let Some(refusal) = self.audit_refusal()
+            && !audit::is_cure(method)
+            && audit::is_change(method, request)
+        {
+            return Err(Status::unavailable(refusal));
+        }
+        Ok(())
     }
 
     /// Why the member takes no changes, if its audit log is the reason.
     pub(crate) fn audit_refusal(&self) -> Option<String> {
-        let is_required = self.accounts.audit.as_ref()?.is_required();
-        is_required
-            .then(|| self.audit_trouble())
-            .flatten()
-            .map(|trouble| format!("synod: this member {trouble}"))
+        let log = self.accounts.audit.as_ref()?;
+        if !log.is_required() {
+            return None;
+        }
+        self.audit_trouble().map(|trouble| format!("synod: this member {trouble}"))
     }
 
     /// The rest of a sentence about the member, if its audit log is behind.
     pub(crate) fn audit_trouble(&self) -> Option<&'static str> {
-        match self.accounts.audit.as_ref().filter(|log| log.is_behind())?.is_required() {
-            true => Some("takes no changes, because it cannot write its audit log"),
-            false => Some("cannot write its audit log"),
+        let log = self.accounts.audit.as_ref()?;
+        if !log.is_behind() {
+            None
+        } else if log.is_required() {
+            Some("takes no changes, because it cannot write its audit log")
+        } else {
+            Some("cannot write its audit log")
         }
     }
 
@@ -221,53 +230,61 @@ impl Entry {
     }
 
     pub fn end(mut self, response: Result<&Bytes, &Status>) {
-        self.outcome = response.map_or_else(Outcome::failed, |it| Outcome::Answered(Some(it.clone())));
+        self.outcome = match response {
+            Ok(response) => Outcome::Answered(Some(response.clone())),
+            Err(status) => Outcome::failed(status),
+        };
     }
 
     /// Ends a read, of whose response only the size is at hand.
     pub fn end_sized(mut self, bytes: Result<usize, &Status>) {
-        self.bytes_out += bytes.unwrap_or(0);
-        self.outcome = bytes.map_or_else(Outcome::failed, |_| Outcome::Answered(None));
+        self.outcome = match bytes {
+            Ok(bytes) => {
+                self.bytes_out += bytes;
+                Outcome::Answered(None)
+            }
+            Err(status) => Outcome::failed(status),
+        };
     }
 
     fn count(&self) {
-        let (Account { accounts, client }, now) = (&*self.account, Instant::now());
+        let Account { accounts, client } = &*self.account;
+        let now = Instant::now();
         let (response, bytes_out) = match &self.outcome {
             Outcome::Answered(Some(response)) => (Response::Encoded(response), response.len()),
             _ => (Response::Sized(self.bytes_out), self.bytes_out),
         };
         // A call that times out is load too, and most likely the cause of it.
         let request =
-            (!self.outcome.is_void()).then(|| accesses::decode(self.method, &self.request)).flatten();
-        let mut rows: Vec<(Kind, &[u8], Amount)> = Vec::new();
-        if let Some(request) = &request {
-            accesses::visit(request, response, &mut |access| {
-                let count = if access.kind == Kind::Deletions { access.deleted.unwrap_or(0) } else { 1 };
-                let amount = Amount::new(count.unsigned_abs(), access.bytes_in, access.bytes_out);
-                let key = if rows.len() < ACCESSES_MAX { prefix_of(access.key, access.end) } else { &[] };
-                match rows.iter_mut().skip(ACCESSES_MAX).find(|(kind, ..)| *kind == access.kind) {
-                    Some((.., rest)) => rest.add(&amount),
-                    None => rows.push((access.kind, key, amount)),
-                }
-            });
-        }
+            if self.outcome.is_void() { None } else { accesses::decode(self.method, &self.request) };
+        let rows = request.as_ref().map(|request| rows_of(request, response)).unwrap_or_default();
         let mut whole = Amount::new(1, self.request.len(), bytes_out);
         whole.slowest_seconds = if self.is_timed { (now - self.began).as_secs_f32() } else { 0.0 };
+
         let mut traffic = accounts.traffic();
         let step = traffic.step(now);
         step.add(Kind::Requests, &[], client, whole);
-        rows.into_iter().for_each(|(kind, key, amount)| step.add(kind, key, client, amount));
+        for KeyRow { kind, key, amount } in rows {
+            step.add(kind, key, client, amount);
+        }
     }
 
     fn log_refusal(&self, why: &str) {
-        let (request, mut key) = (accesses::decode(self.method, &self.request), None);
+        let request = accesses::decode(self.method, &self.request);
+        let mut key = None;
         if let Some(request) = &request {
             accesses::visit(request, Response::Unknown, &mut |access| key = key.or(Some(&access.key[..])));
         }
-        let login = (self.method == RpcMethod::Authenticate).then_some(&self.request);
-        let user = accesses::decoded::<AuthenticateRequest>(login)
-            .filter(|it| !it.name.is_empty())
-            .map(|it| self.account.of_user(&it.name));
+
+        // A refused login is logged under the name that it has tried.
+        let user = if self.method == RpcMethod::Authenticate
+            && let Some(login) = accesses::decoded::<AuthenticateRequest>(Some(&self.request))
+            && !login.name.is_empty()
+        {
+            Some(self.account.of_user(&login.name))
+        } else {
+            None
+        };
         user.as_ref().unwrap_or(&self.account).log_refusal(self.method, key, why);
     }
 
@@ -279,7 +296,8 @@ impl Entry {
         };
         let Some(details) = audit::describe(self.method, &self.request, response) else { return };
         let (user, address) = self.account.client();
-        let (user, (service, method)) = (Value::from(user), self.method.names());
+        let user = Value::from(user);
+        let (service, method) = self.method.names();
         let service = service.rsplit('.').next().unwrap_or(service);
         log.append(&format!(
             r#""user":{user},"address":"{address}","method":"{service}/{method}","result":"{result}",{details}"#
@@ -294,7 +312,7 @@ impl Drop for Entry {
             self.count();
         }
         if let Outcome::Failed(code, why) = &self.outcome
-            && (is_refusal(*code) || self.method == RpcMethod::Authenticate && *code == Code::Unknown)
+            && (is_refusal(*code) || (self.method == RpcMethod::Authenticate && *code == Code::Unknown))
         {
             self.log_refusal(why);
         }
@@ -302,6 +320,29 @@ impl Drop for Entry {
             self.audit(log.as_ref());
         }
     }
+}
+
+/// What a call adds to the traffic of one prefix.
+struct KeyRow<'r> {
+    kind: Kind,
+    key: &'r [u8],
+    amount: Amount,
+}
+
+/// A row for each of the first [`ACCESSES_MAX`] accesses. The further ones share one row for each
+/// kind, with the empty prefix.
+fn rows_of<'r>(request: &'r Request, response: Response<'_>) -> Vec<KeyRow<'r>> {
+    let mut rows: Vec<KeyRow<'r>> = Vec::new();
+    accesses::visit(request, response, &mut |access| {
+        let count = if access.kind == Kind::Deletions { access.deleted.unwrap_or(0) } else { 1 };
+        let amount = Amount::new(count.unsigned_abs(), access.bytes_in, access.bytes_out);
+        let key = if rows.len() < ACCESSES_MAX { prefix_of(access.key, access.end) } else { &[] };
+        match rows.iter_mut().skip(ACCESSES_MAX).find(|row| row.kind == access.kind) {
+            Some(rest) => rest.amount.add(&amount),
+            None => rows.push(KeyRow { kind: access.kind, key, amount }),
+        }
+    });
+    rows
 }
 
 /// Whether a client or its operator has to do something about an error. Compacted revisions and

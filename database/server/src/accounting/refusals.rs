@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::client::Client;
 use super::throttle::Throttle;
 
-/// The same reason is logged again for a client after this time.
+/// The time after which a reason is logged again for a client.
 const PERIOD: Duration = Duration::from_secs(10 * 60);
 /// Lines that are logged within a period.
 const LINES_MAX: usize = 256;
@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn invented_users_do_not_silence_later_refusals() {
-        let (refusals, begin) = (Refusals::with_overflow(), Instant::now());
+        let refusals = Refusals::with_overflow();
+        let begin = Instant::now();
         let note = |user: &str, at| refusals.note(&Client::at([10, 0, 0, 1].into()).with_user(user), "x", at);
         let said = (0..1_000).filter(|n| note(&n.to_string(), begin).is_some()).count();
         assert_eq!(said, LINES_MAX + 10);

@@ -30,8 +30,12 @@ pub struct Amount {
 
 impl Amount {
     pub fn new(count: u64, bytes_in: usize, bytes_out: usize) -> Amount {
-        let (count, bytes_in, bytes_out) = (count as f64, bytes_in as f64, bytes_out as f64);
-        Amount { count, bytes_in, bytes_out, slowest_seconds: 0.0 }
+        Amount {
+            count: count as f64,
+            bytes_in: bytes_in as f64,
+            bytes_out: bytes_out as f64,
+            slowest_seconds: 0.0,
+        }
     }
 
     pub fn add(&mut self, other: &Amount) {
@@ -120,8 +124,12 @@ impl Sample {
         self.rows.sort_by(|row, other| row.compare(other.kind, &other.key, other.client.as_ref()));
         self.rows.dedup_by(|row, kept| {
             let is_same = row.compare(kept.kind, &kept.key, kept.client.as_ref()).is_eq();
-            is_same.then(|| kept.amount.add(&row.amount)).is_some()
+            if is_same {
+                kept.amount.add(&row.amount);
+            }
+            is_same
         });
+
         if self.rows.len() > self.size {
             let mut chances = self.chances().into_iter();
             self.offset = (self.offset + GOLDEN_RATIO).fract();
@@ -144,18 +152,26 @@ impl Sample {
     /// the row's own kind, so that a few deletions are not lost among many reads.
     fn chances(&self) -> Vec<f64> {
         let mut totals = [Amount::default(); KINDS];
-        self.rows.iter().for_each(|row| totals[row.kind as usize].add(&row.amount));
+        for row in &self.rows {
+            totals[row.kind as usize].add(&row.amount);
+        }
         let weight = |Row { kind, amount, .. }: &Row| {
             let total = &totals[*kind as usize];
             amount.count / total.count.max(1.0) + amount.bytes() / total.bytes().max(1.0)
         };
         let weights = Vec::from_iter(self.rows.iter().map(weight));
+
         // The heaviest rows stay for certain, which leaves fewer places and weights for the others.
         let mut certain_from = f64::INFINITY;
         loop {
-            let light = weights.iter().filter(|weight| **weight < certain_from);
-            let (rows, sum) = light.fold((0, 0.0), |(rows, sum), weight| (rows + 1, sum + weight));
-            let next = sum / self.size.saturating_sub(weights.len() - rows) as f64;
+            let mut light_rows = 0;
+            let mut light_weight = 0.0;
+            for weight in weights.iter().filter(|weight| **weight < certain_from) {
+                light_rows += 1;
+                light_weight += weight;
+            }
+            let places_left = self.size.saturating_sub(weights.len() - light_rows);
+            let next = light_weight / places_left as f64;
             if !(f64::MIN_POSITIVE..certain_from).contains(&next) {
                 return weights.iter().map(|weight| (weight / certain_from).min(1.0)).collect();
             }

@@ -33,7 +33,8 @@ mod tests {
     // Guarantee (hostile): Slow requests cannot fill the log.
     #[test]
     fn a_burst_is_followed_by_one_line_a_second() {
-        let (mut throttle, began) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let began = Instant::now();
         let mut offer = |seconds| {
             Vec::from_iter((0..100).filter_map(|_| throttle.admit(began + Duration::from_secs(seconds))))
         };

@@ -35,7 +35,8 @@ pub struct Step {
 
 impl Step {
     fn new(number: u64) -> Step {
-        let (keys, clients) = (Sample::new(KEY_ROWS, number), Sample::new(CLIENT_ROWS, number));
+        let keys = Sample::new(KEY_ROWS, number);
+        let clients = Sample::new(CLIENT_ROWS, number);
         Step { number, requests: 0.0, keys, clients }
     }
 
@@ -73,11 +74,13 @@ impl Traffic {
         let since = |step| ((now - self.began).as_secs_f64() - (step * STEP_SECONDS) as f64).max(1.0);
         let all = || self.past.iter().map(Arc::as_ref).chain([&self.present]);
         let steps = || all().filter(|step| step.number >= first);
+
         let mut rates = vec![0.0; number.min(STEPS_MAX) as usize + 1];
         for step in all() {
             let seconds = since(step.number).min(STEP_SECONDS as f64);
             rates[(number - step.number) as usize] = (step.requests / seconds) as f32;
         }
+
         let clients = steps().flat_map(|step| step.clients.rows(&request.prefix));
         TrafficResponse {
             seconds: since(first),
@@ -96,8 +99,10 @@ mod tests {
 
     #[test]
     fn a_report_has_the_period_that_was_asked_for_and_nothing_older_is_kept() {
-        let (began, client) = (Instant::now(), Client::at([10, 0, 0, 1].into()));
-        let (mut traffic, at) = (Traffic::new(began), |seconds| began + Duration::from_secs(seconds));
+        let began = Instant::now();
+        let client = Client::at([10, 0, 0, 1].into());
+        let mut traffic = Traffic::new(began);
+        let at = |seconds| began + Duration::from_secs(seconds);
         for second in 0..1_000 {
             traffic.step(at(second)).add(Kind::Requests, b"", &client, Amount::new(2, 0, 0));
         }

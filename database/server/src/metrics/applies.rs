@@ -38,10 +38,11 @@ impl ApplyDurations {
         let share = took.as_secs_f64() / operations as f64;
         let bucket = bounds().position(|bound| share <= bound).unwrap_or(BUCKETS);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for (series, count) in all.as_flattened_mut().iter_mut().zip(counts).filter(|(_, count)| **count > 0)
-        {
-            series.seconds += share * *count as f64;
-            series.counts[bucket] += count;
+        for (series, count) in all.as_flattened_mut().iter_mut().zip(counts) {
+            if *count > 0 {
+                series.seconds += share * *count as f64;
+                series.counts[bucket] += count;
+            }
         }
     }
 }

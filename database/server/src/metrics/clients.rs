@@ -37,7 +37,10 @@ impl ClientVersions {
         for (name, calls) in &self.versions {
             let name = match name.get() {
                 Some(name) => name,
-                None => label(version).map(|label| name.get_or_init(|| label.to_owned()))?,
+                None => {
+                    let label = label(version)?;
+                    name.get_or_init(|| label.to_owned())
+                }
             };
             if name.as_bytes() == version {
                 return Some(calls);
@@ -51,7 +54,7 @@ impl ClientVersions {
 fn label(version: &[u8]) -> Option<&str> {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b".-+_".contains(byte);
     let fits = version.len() <= VERSION_BYTES_MAX && version.iter().all(is_plain) && version != b"other";
-    std::str::from_utf8(version).ok().filter(|_| fits)
+    if fits { std::str::from_utf8(version).ok() } else { None }
 }
 
 impl Collector for ClientVersions {

@@ -63,7 +63,9 @@ fn families(open_metrics: &str) -> BTreeMap<String, Family<'_>> {
         } else if let Some((name, kind)) = field("# TYPE ") {
             let suffix = if kind == "counter" { "_total" } else { "" };
             families.push((format!("{name}{suffix}"), Family { help, kind, ..Family::default() }));
-        } else if let Some((_, family)) = families.last_mut().filter(|_| !line.starts_with('#')) {
+        } else if !line.starts_with('#')
+            && let Some((_, family)) = families.last_mut()
+        {
             let bucket = if family.kind == "histogram" { bucket(line) } else { None };
             family.samples.push(bucket.map_or(Cow::Borrowed(line), Cow::Owned));
         }

@@ -11,7 +11,7 @@ impl Metrics {
         self.observe_as(EtcdVersion::default(), identity, position, status);
     }
 
-    /// The same, for a member that reports this version.
+    /// As [`Metrics::observe`], for a member that reports this version.
     pub(crate) fn observe_as(
         &self,
         version: EtcdVersion,
@@ -50,14 +50,16 @@ impl Metrics {
             &self.link_clock_offset_seconds,
             &self.link_detour,
         ];
-        families.iter().for_each(|family| family.clear());
+        for family in families {
+            family.clear();
+        }
         for &Link { peer, round_trip_seconds, phi, sync_seconds, clock_offset_seconds, via, .. } in links {
             let values =
                 [round_trip_seconds, phi, sync_seconds, clock_offset_seconds, Some(f64::from(via != 0))];
-            for (family, value) in
-                families.iter().zip(values).filter_map(|(family, value)| Some((family, value?)))
-            {
-                family.get_or_create(&[("To", format!("{peer:x}"))]).set(value);
+            for (family, value) in families.iter().zip(values) {
+                if let Some(value) = value {
+                    family.get_or_create(&[("To", format!("{peer:x}"))]).set(value);
+                }
             }
         }
     }

@@ -6,6 +6,10 @@ use super::{Metrics, signed};
 
 /// Clock ticks per second in `/proc`, the same on all current Linux systems.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// The positions of fields in `/proc/self/stat`, from 0 for the first after the command's name.
+const USER_TICKS_FIELD: usize = 11;
+const SYSTEM_TICKS_FIELD: usize = 12;
+const START_TICKS_FIELD: usize = 19;
 
 pub fn observe(metrics: &Metrics) {
     if let Ok(status) = fs::read_to_string("/proc/self/status") {
@@ -31,7 +35,8 @@ pub fn observe(metrics: &Metrics) {
 }
 
 fn kibibytes(status: &str, field: &str) -> Option<i64> {
-    status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
+    line.split_whitespace().next()?.parse().ok()
 }
 
 /// The soft limit of a resource; the largest number if there is none.
@@ -43,9 +48,11 @@ fn limit(limits: &str, name: &str) -> u64 {
 /// Processor time (user and system) and start time. The fields are counted from the last bracket,
 /// since the command's name before it may contain spaces and brackets.
 fn ticks(stat: &str) -> Option<(f64, f64)> {
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let fields: Vec<&str> = after_name.split_whitespace().collect();
     let field = |index: usize| fields.get(index)?.parse::<f64>().ok();
-    Some((field(11)? + field(12)?, field(19)?))
+    let processor_ticks = field(USER_TICKS_FIELD)? + field(SYSTEM_TICKS_FIELD)?;
+    Some((processor_ticks, field(START_TICKS_FIELD)?))
 }
 
 fn boot_seconds(stat: &str) -> Option<f64> {

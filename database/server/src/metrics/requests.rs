@@ -54,7 +54,8 @@ impl RequestDurations {
 
 impl Collector for RequestDurations {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let (name, help) = ("etcd_server_request_duration_seconds", "Seconds that requests took, by type.");
+        let name = "etcd_server_request_duration_seconds";
+        let help = "Seconds that requests took, by type.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for (request, pair) in RequestType::ALL.into_iter().zip(&self.requests) {
             let request = format!("{request:?}");
@@ -62,7 +63,9 @@ impl Collector for RequestDurations {
                 series.encode(family.encode_family(&[("success", success), ("type", request.as_str())])?)?;
             }
         }
-        let (name, help) = ("etcd_server_range_duration_seconds", "Seconds that ranges took in the store.");
+
+        let name = "etcd_server_range_duration_seconds";
+        let help = "Seconds that ranges took in the store.";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for (success, series) in RESULTS.into_iter().zip(&self.ranges) {
             series.encode(family.encode_family(&[("success", success)])?)?;
@@ -101,7 +104,8 @@ impl<const FIRST_MICROS: u64, const BOUNDS: usize> Series<FIRST_MICROS, BOUNDS> 
     }
 
     fn encode(&self, mut encoder: MetricEncoder) -> fmt::Result {
-        let (buckets, seconds) = (self.buckets(), self.nanos.load(Ordering::Relaxed) as f64 / 1e9);
+        let buckets = self.buckets();
+        let seconds = self.nanos.load(Ordering::Relaxed) as f64 / 1e9;
         let count = buckets.iter().map(|(_, count)| count).sum();
         encoder.encode_histogram::<NoLabelSet>(seconds, count, &buckets, None)
     }

@@ -132,12 +132,16 @@ impl RpcMetrics {
     /// The counters of one RPC.
     pub fn call(&self, rpc: Rpc) -> RpcCounters {
         let mut all = self.methods.calls.lock().unwrap_or_else(PoisonError::into_inner);
-        let index = all.iter().position(|(known, _)| *known == rpc).unwrap_or_else(|| {
-            all.push((rpc, Arc::default()));
-            all.len() - 1
-        });
+        let calls = match all.iter().find(|(known, _)| *known == rpc) {
+            Some((_, calls)) => Arc::clone(calls),
+            None => {
+                let calls = Arc::default();
+                all.push((rpc, Arc::clone(&calls)));
+                calls
+            }
+        };
         let seconds = self.seconds.get().map(|seconds| seconds.get_or_create_owned(&labels(rpc)));
-        RpcCounters { calls: Arc::clone(&all[index].1), seconds }
+        RpcCounters { calls, seconds }
     }
 
     /// Counts a call by the value of its metadata `client-api-version`.
@@ -162,7 +166,8 @@ impl RpcMetrics {
 impl Methods {
     /// The messages that the calls of a method have received and sent.
     fn messages(&self, rpc: Rpc, calls: &Calls) -> (u64, u64) {
-        let (streams, started) = (&self.streams, calls.started.get());
+        let streams = &self.streams;
+        let started = calls.started.get();
         match rpc.names() {
             ("etcdserverpb.Watch", _) => (streams.watch_requests.get(), streams.watch_responses.get()),
             (_, "LeaseKeepAlive") => (streams.keep_alive_requests.get(), streams.keep_alive_responses.get()),
@@ -182,12 +187,14 @@ impl Collector for Methods {
         let all = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
         let started = all.iter().map(|(rpc, calls)| (labels(*rpc), calls.started.get()));
         encode_counters(&mut encoder, "grpc_server_started", "RPCs begun.", started)?;
+
         let handled = all.iter().flat_map(|(rpc, calls)| {
             let [method, service, kind] = labels(*rpc);
             let codes = CODE_NAMES.into_iter().zip(&calls.handled);
             codes.map(move |(code, count)| ([("grpc_code", code), method, service, kind], count.get()))
         });
         encode_counters(&mut encoder, "grpc_server_handled", "RPCs ended, by code.", handled)?;
+
         let messages = all.iter().map(|(rpc, calls)| (labels(*rpc), self.messages(*rpc, calls)));
         let received = messages.clone().map(|(labels, (received, _))| (labels, received));
         encode_counters(&mut encoder, "grpc_server_msg_received", "Messages received.", received)?;
