@@ -218,7 +218,7 @@ metrics! {
     apply_seconds: Histogram = "synod_server_apply_duration_seconds", doubling(0.0001, 16);
     /// Bytes of keys, history and leases that the quota counts.
     store_bytes: Gauge = "etcd_mvcc_db_total_size_in_bytes" | "etcd_debugging_mvcc_db_total_size_in_bytes";
-    /// The same, because the quota counts no dead data.
+    /// The size of the store in use. It equals the total, because the quota counts no dead data.
     store_bytes_in_use: Gauge = "etcd_mvcc_db_total_size_in_use_in_bytes";
     /// Bytes the store takes on disk, with dead data and the changes that wait to be written.
     engine_bytes: Gauge = "synod_store_disk_bytes";
