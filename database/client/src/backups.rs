@@ -33,8 +33,11 @@ impl Backups {
     }
 
     pub fn remarks(&self) -> Vec<String> {
-        let mut remarks =
-            Vec::from_iter(self.age_seconds.map(|age| format!("The backup is {age:.1} s old.")));
+        let mut remarks = Vec::new();
+        if let Some(age) = self.age_seconds {
+            remarks.push(format!("The backup is {age:.1} s old."));
+        }
+
         let Some(writer) = self.worst() else { return remarks };
         if is_silent(&writer) {
             remarks.push(format!(
@@ -43,6 +46,7 @@ impl Backups {
                 words::time(writer.silence_seconds)
             ));
         }
+
         let verified = match writer.verified_millis {
             0 => "was never verified".to_owned(),
             millis => format!("last passed a verification {}", age_words(millis)),

@@ -15,7 +15,8 @@ impl ClockOffset {
     /// `asked` (Cristian, 1989). Both times count from 1970.
     pub fn of(asked: Duration, round_trip: Duration, told: Duration) -> ClockOffset {
         let middle = asked + round_trip / 2;
-        let seconds = told.abs_diff(middle).as_secs_f64() * if told < middle { -1.0 } else { 1.0 };
+        let distance = told.abs_diff(middle).as_secs_f64();
+        let seconds = if told < middle { -distance } else { distance };
         ClockOffset { seconds, error_seconds: round_trip.as_secs_f64() / 2.0 }
     }
 }

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// The type of a frame with the head of a request.
 const HEADERS: u8 = 1;
 /// The flags of a complete head that a body follows.
 const END_HEADERS: u8 = 4;
@@ -16,6 +17,7 @@ const END_HEADERS: u8 = 4;
 /// A stream of HTTP/2 that yields once before it writes a lone head.
 pub struct Coalescing<S> {
     stream: S,
+    /// Set from the yield until a write completes.
     has_yielded: bool,
 }
 
@@ -37,15 +39,15 @@ impl<S: AsyncRead + Unpin> AsyncRead for Coalescing<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        if let [0, high, low, HEADERS, END_HEADERS, _, _, _, _, fields @ ..] = buf
-            && fields.len() == usize::from(u16::from_be_bytes([*high, *low]))
-            && !std::mem::replace(&mut self.has_yielded, true)
-        {
+        if is_lone_head(buf) && !self.has_yielded {
+            self.has_yielded = true;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.has_yielded &= written.is_pending();
+        if written.is_ready() {
+            self.has_yielded = false;
+        }
         written
     }
 
@@ -56,6 +58,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
+}
+
+/// Whether the bytes are exactly one frame, with a complete head whose body is still to come.
+fn is_lone_head(bytes: &[u8]) -> bool {
+    // The header of a frame has its length in three bytes, its type, its flags and its stream.
+    let [0, high, low, HEADERS, END_HEADERS, _, _, _, _, fields @ ..] = bytes else { return false };
+    fields.len() == usize::from(u16::from_be_bytes([*high, *low]))
 }
 
 #[cfg(test)]

@@ -116,10 +116,11 @@ impl ClientConnection {
     fn poll_exchange(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // A full socket must not keep responses from being read.
         let _ = self.wire.poll_write(cx)?;
-        Poll::Ready(match ready!(self.wire.poll_read(cx, &mut self.events))? {
-            0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            _ => Ok(()),
-        })
+        let bytes = ready!(self.wire.poll_read(cx, &mut self.events))?;
+        if bytes == 0 {
+            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Writes buffered calls, and waits for an event or the deadline.

@@ -49,7 +49,8 @@ impl Discovery<'_> {
 
     fn endpoints(&self, resolver: &Resolver) -> Result<Vec<String>, Failure> {
         let suffix = if self.name.is_empty() { String::new() } else { format!("-{}", self.name) };
-        let (mut endpoints, mut problems) = (Vec::new(), Vec::new());
+        let mut endpoints = Vec::new();
+        let mut problems = Vec::new();
         for (service, scheme) in SERVICES {
             let name = format!("_{service}{suffix}._tcp.{}", self.domain.trim_start_matches('.'));
             let url = |Target { host, port, .. }| format!("{scheme}://{host}:{port}");

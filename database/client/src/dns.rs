@@ -43,7 +43,9 @@ impl Resolver {
     }
 
     fn parse(resolv_conf: &str) -> Resolver {
-        let (mut servers, mut search, mut ndots) = (Vec::new(), Vec::new(), 1);
+        let mut servers = Vec::new();
+        let mut search = Vec::new();
+        let mut ndots = 1;
         for line in resolv_conf.lines() {
             let mut words = line.split(['#', ';']).next().unwrap_or_default().split_whitespace();
             match words.next() {
@@ -53,10 +55,8 @@ impl Resolver {
                     search = domains.filter(|domain| !domain.is_empty()).collect();
                 }
                 Some("options") => {
-                    ndots = words
-                        .rev()
-                        .find_map(|word| word.strip_prefix("ndots:")?.parse().ok())
-                        .unwrap_or(ndots);
+                    let given = words.rev().find_map(|word| word.strip_prefix("ndots:")?.parse().ok());
+                    ndots = given.unwrap_or(ndots);
                 }
                 _ => {}
             }
@@ -89,7 +89,11 @@ impl Resolver {
             return vec![name.trim_end_matches('.').to_owned()];
         }
         let mut names: Vec<String> = self.search.iter().map(|domain| format!("{name}.{domain}")).collect();
-        names.insert(if name.matches('.').count() >= self.ndots { 0 } else { names.len() }, name.to_owned());
+        if name.matches('.').count() >= self.ndots {
+            names.insert(0, name.to_owned());
+        } else {
+            names.push(name.to_owned());
+        }
         names
     }
 }
@@ -97,11 +101,17 @@ impl Resolver {
 /// An IP address, which may have the name or number of an interface as its zone: `fe80::1%eth0`.
 fn server_address(text: &str) -> Option<SocketAddr> {
     let Some((address, zone)) = text.split_once('%') else {
-        return Some(SocketAddr::new(text.parse::<IpAddr>().ok()?, PORT));
+        let address: IpAddr = text.parse().ok()?;
+        return Some(SocketAddr::new(address, PORT));
     };
-    let of_name =
-        || std::fs::read_to_string(format!("/sys/class/net/{zone}/ifindex")).ok()?.trim().parse().ok();
-    Some(SocketAddrV6::new(address.parse().ok()?, PORT, 0, zone.parse().ok().or_else(of_name)?).into())
+    let address = address.parse().ok()?;
+    let interface = zone.parse().ok().or_else(|| interface_number(zone))?;
+    Some(SocketAddrV6::new(address, PORT, 0, interface).into())
+}
+
+fn interface_number(name: &str) -> Option<u32> {
+    let text = std::fs::read_to_string(format!("/sys/class/net/{name}/ifindex")).ok()?;
+    text.trim().parse().ok()
 }
 
 fn ask_any(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String> {
@@ -158,12 +168,15 @@ fn ask_by_tcp(server: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
 
 fn targets(answer: &[u8], id: u16) -> io::Result<Vec<Target>> {
     let packet = Packet::parse(answer).map_err(invalid)?;
+    if packet.id() != id {
+        return Err(invalid("the response belongs to another query"));
+    }
     match packet.rcode() {
-        _ if packet.id() != id => return Err(invalid("the response belongs to another query")),
         RCODE::NoError => {}
         RCODE::NameError => return Ok(Vec::new()),
         other => return Err(invalid(format!("the response is {other:?}"))),
     }
+
     let target = |record: &simple_dns::ResourceRecord<'_>| match &record.rdata {
         RData::SRV(found) => Some(Target {
             host: found.target.to_string().trim_end_matches('.').to_ascii_lowercase(),

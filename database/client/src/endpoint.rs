@@ -41,16 +41,18 @@ impl Endpoint {
     pub fn all(options: &Options) -> Result<Vec<Self>, Failure> {
         let names = options.endpoints.iter().flat_map(|names| split_list(names));
         let is_tls_wanted = tls::is_wanted(options);
-        let addresses: Vec<_> = names
-            .map(|name| Ok((name, Address::parse(name, is_tls_wanted)?)))
-            .collect::<Result<_, Failure>>()?;
+        let mut addresses = Vec::new();
+        for name in names {
+            addresses.push((name, Address::parse(name, is_tls_wanted)?));
+        }
         if addresses.is_empty() {
             return Err(Failure::usage("--endpoints: expected at least one, such as 127.0.0.1:2379"));
         }
+
         let has_tls = addresses.iter().any(|(_, address)| address.is_tls);
-        let tls = has_tls.then(|| Credentials::read(options)).transpose()?.map(Arc::new);
+        let tls = if has_tls { Some(Arc::new(Credentials::read(options)?)) } else { None };
         let endpoint = |(name, address): (&str, Address)| {
-            let tls = tls.clone().filter(|_| address.is_tls);
+            let tls = if address.is_tls { tls.clone() } else { None };
             Self::new(name, address, tls, options)
         };
         addresses.into_iter().map(endpoint).collect()
@@ -66,8 +68,10 @@ impl Endpoint {
         let uri = |scheme: &str| format!("{scheme}://{authority}").parse::<Uri>();
         let refused = |error: &dyn std::fmt::Display| expected(name, &error.to_string());
         // tonic sees a plain connection, because TLS is inside the stream.
-        let connector = tonic::transport::Endpoint::from(uri("http").map_err(|error| refused(&error))?)
-            .origin(uri(if tls.is_some() { "https" } else { "http" }).map_err(|error| refused(&error))?)
+        let plain = uri("http").map_err(|error| refused(&error))?;
+        let origin = uri(if tls.is_some() { "https" } else { "http" }).map_err(|error| refused(&error))?;
+        let connector = tonic::transport::Endpoint::from(plain)
+            .origin(origin)
             .user_agent(concat!("synod/", env!("CARGO_PKG_VERSION")))
             .map_err(|error| refused(&error))?
             .http2_keep_alive_interval(options.keepalive_time)
@@ -143,9 +147,11 @@ impl Endpoint {
         if !self.is_tls() {
             return false;
         }
-        let is_of_tls = |error: io::Error| error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
-        let opened = tokio::time::timeout(self.dial_timeout, self.open()).await;
-        opened.is_ok_and(|opened| opened.map_or_else(is_of_tls, |_| true))
+        match tokio::time::timeout(self.dial_timeout, self.open()).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(error)) => error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()),
+            Err(_) => false,
+        }
     }
 
     async fn connect_once(&self, deadline: Instant) -> Result<Channel, String> {
@@ -154,12 +160,14 @@ impl Endpoint {
             format!("{what} within {waited} (--dial-timeout)")
         };
         let opened = tokio::time::timeout_at(deadline, self.open()).await;
-        let stream = opened.map_err(|_| late("no connection"))?.map_err(|error| match error.kind() {
+        let opened = opened.map_err(|_| late("no connection"))?;
+        let stream = opened.map_err(|error| match error.kind() {
             io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof if self.is_tls() => {
                 format!("{error}: it does not speak TLS: write http:// before the endpoint")
             }
             _ => explain_tls(&error),
         })?;
+
         let (stream, checked) = http2_check::watch(stream);
         let mut stream = Some(TokioIo::new(Coalescing::new(stream)));
         // A broken connection is not replaced: the caller decides whether to connect again.
@@ -203,11 +211,13 @@ impl Address {
             Some("https") => true,
             Some("unix" | "unixs") if address.is_empty() => return Err(expected(name, "there is no path")),
             Some(scheme @ ("unix" | "unixs")) => {
-                let (authority, path) = ("localhost".to_owned(), Some(address.into()));
+                let authority = "localhost".to_owned();
+                let path = Some(address.into());
                 return Ok(Self { authority, path, is_tls: scheme == "unixs" });
             }
             Some(other) => return Err(expected(name, &format!("the scheme {other:?} is not known"))),
         };
+
         let address = address.split('/').next().unwrap_or_default();
         let authority = match address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) {
             None => return Err(expected(name, "there is no host and port")),

@@ -12,27 +12,31 @@ fn is_hidden(character: char) -> bool {
 /// The text for any bytes. Different bytes have different texts.
 pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::new();
-    let hexadecimal = |text: &mut String, bytes: &[u8]| {
-        bytes.iter().for_each(|byte| write!(text, "\\x{byte:02x}").expect("a string takes all text"));
-    };
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
             match character {
                 '\\' => text.push_str("\\\\"),
                 _ if is_hidden(character) => {
-                    hexadecimal(&mut text, character.encode_utf8(&mut [0; 4]).as_bytes());
+                    push_hexadecimal(&mut text, character.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 _ => text.push(character),
             }
         }
-        hexadecimal(&mut text, chunk.invalid());
+        push_hexadecimal(&mut text, chunk.invalid());
     }
     text
 }
 
+fn push_hexadecimal(text: &mut String, bytes: &[u8]) {
+    for byte in bytes {
+        write!(text, "\\x{byte:02x}").expect("a string takes all text");
+    }
+}
+
 /// The inverse of [`escape`]. The error says what was expected.
 pub fn unescape(text: &str) -> Result<Vec<u8>, String> {
-    let (mut bytes, mut rest) = (Vec::new(), text);
+    let mut bytes = Vec::new();
+    let mut rest = text;
     while let Some((plain, after)) = rest.split_once('\\') {
         bytes.extend(plain.as_bytes());
         let digits = after.strip_prefix('x').and_then(|after| after.get(..2));

@@ -54,8 +54,7 @@ impl<'e> HappyEyeballs<'e> {
                 () = tokio::time::sleep_until(self.next), if !self.waiting.is_empty() => {
                     self.next = Instant::now() + HEAD_START;
                     let index = self.waiting.pop_front().expect("there is one");
-                    let endpoints = self.endpoints;
-                    let endpoint = &endpoints[index];
+                    let endpoint = &self.endpoints[index];
                     self.dialing.push(Box::pin(async move { (index, endpoint.connect().await) }));
                 }
                 else => return None,
@@ -69,7 +68,7 @@ impl<'e> HappyEyeballs<'e> {
         self.failures.push(format!("{}: {reason}", self.endpoints[index].name()));
     }
 
-    /// The recorded reasons.
+    /// Each endpoint that has failed with its reason, on one line.
     pub fn failures(&self) -> String {
         self.failures.join("; ")
     }

@@ -42,19 +42,21 @@ pub async fn fetch(
     patience: Duration,
 ) -> Result<Document, String> {
     let endpoints = Endpoint::all(&Options { endpoints: vec![name.to_owned()], ..options.clone() });
-    let (endpoints, mut response) = (endpoints.map_err(|it| it.message.unwrap_or_default())?, Vec::new());
+    let endpoints = endpoints.map_err(|failure| failure.message.unwrap_or_default())?;
+
+    let mut response = Vec::new();
     // etcd often keeps the connection for seconds after its response, so only the bytes count.
     let problem = match tokio::time::timeout(patience, get(&endpoints[0], path, &mut response)).await {
         Ok(Ok(())) => "this port does not serve HTTP/1".to_owned(),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "there was no answer in time".to_owned(),
     };
-    let parse = |(head, body): (&str, &str)| {
-        Some(Document {
-            status: head.split(' ').nth(1)?.parse().ok()?,
-            head: head.to_owned(),
-            body: body.to_owned(),
-        })
-    };
-    String::from_utf8_lossy(&response).split_once("\r\n\r\n").and_then(parse).ok_or(problem)
+    parse(&String::from_utf8_lossy(&response)).ok_or(problem)
+}
+
+/// `None` unless the response has a whole head with a status.
+fn parse(response: &str) -> Option<Document> {
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    let status = head.split(' ').nth(1)?;
+    Some(Document { status: status.parse().ok()?, head: head.to_owned(), body: body.to_owned() })
 }

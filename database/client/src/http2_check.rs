@@ -16,9 +16,13 @@ use tokio::sync::oneshot;
 
 /// Length of a frame's header.
 const HEAD_BYTES: usize = 9;
-/// Offset of the frame type in the header, and the type of SETTINGS.
-const SETTINGS: (usize, u8) = (3, 4);
+/// Offset of the frame type in the header.
+const TYPE_OFFSET: usize = 3;
+const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
+/// The first two bytes of a TLS alert.
+const TLS_ALERT: u8 = 21;
+const TLS_MAJOR_VERSION: u8 = 3;
 /// Where the reason begins in a GOAWAY frame, and the most bytes that are kept of one.
 const REASON_BYTES: std::ops::Range<usize> = HEAD_BYTES + 8..512;
 
@@ -67,24 +71,24 @@ impl<S> Drop for Http2Check<S> {
 
 /// Judges the first bytes. Fewer than a frame header means that no more will come.
 fn judge(received: &[u8]) -> Result<(), String> {
-    Err(match received {
+    let problem = match received {
         [] => {
             "it closed the connection without a word: is this a URL for clients, and does it want https://?"
         }
         [b'H', b'T', b'T', b'P', ..] => "it speaks HTTP/1 and not gRPC: is this a URL for clients?",
         // A TLS alert: the answer to something that is not TLS.
-        [21, 3, ..] => {
+        [TLS_ALERT, TLS_MAJOR_VERSION, ..] => {
             "it speaks TLS: write https:// before the endpoint, or name its authority with --cacert"
         }
-        _ if received.len() >= HEAD_BYTES && received[SETTINGS.0] == SETTINGS.1 => return Ok(()),
-        _ if received.len() > REASON_BYTES.start && received[SETTINGS.0] == GOAWAY => {
+        _ if received.len() >= HEAD_BYTES && received[TYPE_OFFSET] == SETTINGS => return Ok(()),
+        _ if received.len() > REASON_BYTES.start && received[TYPE_OFFSET] == GOAWAY => {
             let reason = String::from_utf8_lossy(&received[REASON_BYTES.start..]);
             // The reason may name keys with escapes, which must stay as an operator has to type them.
             return Err(format!("it refuses the connection: {}", reason.replace(char::is_control, " ")));
         }
         _ => "it does not speak gRPC: is this a URL for clients?",
-    }
-    .to_owned())
+    };
+    Err(problem.to_owned())
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Http2Check<S> {
@@ -95,7 +99,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Http2Check<S> {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        if let (Some(_), Poll::Ready(read)) = (&self.result, &read) {
+        if self.result.is_some()
+            && let Poll::Ready(read) = &read
+        {
             self.check(read.as_ref().map(|()| &buf.filled()[before..]));
         }
         read

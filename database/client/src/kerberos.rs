@@ -20,6 +20,9 @@ use tokio::net::TcpStream;
 const CACHE_FOLDER: &str = "/tmp";
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const INCLUDES_MAX: usize = 256;
+/// The key distribution centres that are tried by a command that has a ticket already. Silent ones
+/// must not use up its time.
+const KDCS_WITH_TICKET_MAX: usize = 2;
 /// The wait for one key distribution centre.
 const KDC_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -35,21 +38,30 @@ pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> 
         }
         None => Name::parse(&format!("HTTP/{}", host.to_lowercase()), client.realm())?,
     };
+
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let shift = Duration::from_secs(ahead.unsigned_abs().into());
     let kdc_now = || if ahead < 0 { now().saturating_sub(shift) } else { now() + shift };
-    let valid =
-        |server: &Name| credentials.iter().rfind(|it| it.ticket.server() == server && it.end > kdc_now());
-    let (cached, first) = (valid(&service), Name::granting(client.realm()).and_then(|name| valid(&name)));
+    let valid = |server: &Name| {
+        credentials
+            .iter()
+            .rfind(|credential| credential.ticket.server() == server && credential.end > kdc_now())
+    };
+    let cached = valid(&service);
+    let granting = Name::granting(client.realm()).and_then(|name| valid(&name));
+
     // By the member's clock, a ticket that ends soon may have ended already.
-    let is_worth_fetching =
-        |first: &&Credential| cached.is_none_or(|it| it.end <= kdc_now() + SKEW && it.end < first.end);
-    let credential = match (cached, first.filter(is_worth_fetching)) {
-        (_, Some(first)) => {
-            let exchange = Exchange::with_ticket(first, Wish::new(service.clone()), kdc_now(), &mut random);
+    let is_worth_fetching = |granting: &&Credential| {
+        cached.is_none_or(|cached| cached.end <= kdc_now() + SKEW && cached.end < granting.end)
+    };
+    let credential = match (cached, granting.filter(is_worth_fetching)) {
+        (_, Some(granting)) => {
+            let exchange =
+                Exchange::with_ticket(granting, Wish::new(service.clone()), kdc_now(), &mut random);
             let mut kdcs = settings.kdcs(client.realm());
-            // Silent KDCs must not use up the time of a command that has a ticket.
-            kdcs.truncate(if cached.is_some() { 2 } else { usize::MAX });
+            if cached.is_some() {
+                kdcs.truncate(KDCS_WITH_TICKET_MAX);
+            }
             let fetched = fetch(&exchange, &kdcs).await;
             let fetched = fetched.or_else(|reason| cached.cloned().ok_or(reason));
             fetched.map_err(|reason| format!("cannot get a ticket for {service}: {reason}"))?
@@ -57,7 +69,9 @@ pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> 
         (Some(cached), None) => cached.clone(),
         (None, None) => return Err(format!("the tickets of {client} have expired; run kinit")),
     };
-    Ok(format!("Negotiate {}", BASE64_STANDARD.encode(negotiate::offer(&credential, kdc_now(), &mut random))))
+
+    let offer = negotiate::offer(&credential, kdc_now(), &mut random);
+    Ok(format!("Negotiate {}", BASE64_STANDARD.encode(offer)))
 }
 
 fn random() -> u64 {
@@ -84,8 +98,11 @@ async fn fetch(exchange: &Exchange, kdcs: &[String]) -> Result<Credential, Strin
 async fn ask(kdc: &str, request: &[u8]) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(kdc).await?;
     stream.write_all(&[&(request.len() as u32).to_be_bytes(), request].concat()).await?;
-    let length = Some(stream.read_u32().await? as usize).filter(|length| *length <= MESSAGE_BYTES_MAX);
-    let mut reply = vec![0; length.ok_or_else(|| io::Error::other("the reply is too long"))?];
+    let length = stream.read_u32().await? as usize;
+    if length > MESSAGE_BYTES_MAX {
+        return Err(io::Error::other("the reply is too long"));
+    }
+    let mut reply = vec![0; length];
     stream.read_exact(&mut reply).await?;
     Ok(reply)
 }
@@ -97,6 +114,7 @@ fn read_cache(settings: &Settings) -> Result<Cache, String> {
         .or_else(configured)
         .unwrap_or_else(|| format!("{CACHE_FOLDER}/krb5cc_%{{uid}}"));
     let name = name.replace("%{uid}", &rustix::process::getuid().as_raw().to_string());
+
     let missing = |error| format!("cannot read the tickets in {name}: {error}; run kinit");
     let path = match name.split_once(':').filter(|(kind, _)| !kind.contains('/')) {
         None => PathBuf::from(&name),
@@ -114,17 +132,18 @@ fn read_cache(settings: &Settings) -> Result<Cache, String> {
             ));
         }
     };
-    cache::decode(&read(&path).map_err(missing)?)
-        .ok_or_else(|| format!("{name} is no ticket cache; run kinit"))
+    let bytes = read(&path).map_err(missing)?;
+    cache::decode(&bytes).ok_or_else(|| format!("{name} is no ticket cache; run kinit"))
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     use io::Read as _;
     let mut bytes = Vec::new();
-    match fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 {
-        ..=FILE_BYTES_MAX => Ok(bytes),
-        _ => Err(io::Error::other("expected at most 16 MiB")),
+    fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other("expected at most 16 MiB"));
     }
+    Ok(bytes)
 }
 
 /// The relations of `krb5.conf`, each with the names of its section, its blocks and itself.
@@ -134,7 +153,8 @@ struct Settings(Vec<(Vec<String>, String)>);
 impl Settings {
     fn read() -> Result<Settings, String> {
         let list = env::var_os("KRB5_CONFIG").unwrap_or_else(|| "/etc/krb5.conf".into());
-        let (mut settings, mut files) = (Settings::default(), env::split_paths(&list).collect::<Vec<_>>());
+        let mut settings = Settings::default();
+        let mut files = env::split_paths(&list).collect::<Vec<_>>();
         for index in 0..INCLUDES_MAX {
             let Some(file) = files.get(index) else { break };
             match read(file) {
@@ -148,23 +168,14 @@ impl Settings {
 
     /// Adds the relations of a file, and returns the files that it includes.
     fn add(&mut self, text: &str) -> Vec<PathBuf> {
-        let (mut place, mut included) = (Vec::new(), Vec::new());
-        for line in text
-            .trim_start_matches('\u{feff}')
-            .lines()
-            .map(str::trim)
-            .filter(|it| !it.starts_with(['#', ';']))
-        {
+        let mut place = Vec::new();
+        let mut included = Vec::new();
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        for line in lines.filter(|line| !line.starts_with(['#', ';'])) {
             if let Some(file) = line.strip_prefix("include ") {
                 included.push(file.trim().into());
             } else if let Some(folder) = line.strip_prefix("includedir ") {
-                let mut files: Vec<_> =
-                    fs::read_dir(folder.trim()).into_iter().flatten().flatten().map(|it| it.path()).collect();
-                files.retain(|file| {
-                    file.is_file() && file.extension().is_none_or(|extension| extension == "conf")
-                });
-                files.sort();
-                included.extend(files);
+                included.extend(settings_in(folder.trim()));
             } else if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 place = vec![section.to_owned()];
             } else if line.starts_with('}') {
@@ -192,6 +203,15 @@ impl Settings {
         };
         self.values(&["realms", realm, "kdc"]).map(with_port).collect()
     }
+}
+
+/// The files that `includedir` stands for, sorted. A folder that cannot be read has none.
+fn settings_in(folder: &str) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
+    let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    files.retain(|file| file.is_file() && file.extension().is_none_or(|extension| extension == "conf"));
+    files.sort();
+    files
 }
 
 #[cfg(test)]

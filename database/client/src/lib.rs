@@ -84,7 +84,8 @@ pub use summary::Summary;
 macro_rules! call {
     ($client:expr, $repeat:ident, $service:ident.$method:ident($request:expr)) => {
         async {
-            let (client, request) = (&$client, &$request);
+            let client = &$client;
+            let request = &$request;
             client.check_size(request)?;
             let send = async |channel| {
                 let mut stub = $crate::$service(channel).max_decoding_message_size(client.answer_bytes_max());
@@ -215,7 +216,7 @@ impl Client {
         self.endpoints.rotate_left(1);
     }
 
-    /// The number of endpoints.
+    /// The number of endpoints, which is at least 1.
     pub fn endpoints(&self) -> usize {
         self.endpoints.len()
     }
@@ -228,7 +229,8 @@ impl Client {
     /// Refuses a request that is too large. tonic would notice that only after it has begun to
     /// send, when the outcome of a write counts as unknown.
     pub fn check_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
-        let (bytes, max) = (request.encoded_len(), self.request_bytes_max);
+        let bytes = request.encoded_len();
+        let max = self.request_bytes_max;
         if bytes <= max {
             return Ok(());
         }
@@ -274,7 +276,11 @@ impl Client {
     ) -> Result<T, Failure> {
         let response = Cell::new(None);
         let send = |channel| -> LocalBoxFuture<'_, _> {
-            Box::pin(async { send(channel).await.map(|received| response.set(Some(received.into_inner()))) })
+            Box::pin(async {
+                let received = send(channel).await?;
+                response.set(Some(received.into_inner()));
+                Ok(())
+            })
         };
         self.fail_over(patience, repeat, &send).await?;
         Ok(response.take().expect("a call that succeeded has stored its response"))
@@ -351,10 +357,10 @@ impl Client {
     pub async fn connect(&self, first: usize) -> Result<(usize, Channel), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, first);
         let Some((index, channel)) = connecting.next().await else { return Err(self.nobody(&connecting)) };
-        let channel = self
-            .within_command_timeout(login::log_in(channel, &self.endpoints[index], self.user.as_ref()))
-            .await?;
-        Ok((index, channel.map_err(|status| failure_of(&status))?))
+        let logging_in = login::log_in(channel, &self.endpoints[index], self.user.as_ref());
+        let logged_in = self.within_command_timeout(logging_in).await?;
+        let channel = logged_in.map_err(|status| failure_of(&status))?;
+        Ok((index, channel))
     }
 
     /// Limits a wait by the timeout of commands.
@@ -468,7 +474,7 @@ pub fn backup(channel: Channel) -> BackupClient<Channel> {
     BackupClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
-/// A stub of the service Scrub.
+/// The stub for checks of a member's files, which only Synod has.
 pub fn scrub(channel: Channel) -> ScrubClient<Channel> {
     ScrubClient::new(channel)
 }

@@ -118,7 +118,8 @@ pub async fn log_in(
     user: Option<&User>,
 ) -> Result<Channel, Status> {
     let Some(user) = user else { return Ok(InterceptedService::new(channel, Token(None))) };
-    let token = user.token(channel.clone(), endpoint).await?.map(|token| token.parse()).transpose();
+    let token = user.token(channel.clone(), endpoint).await?;
+    let token = token.map(|token| token.parse()).transpose();
     let token = Token(token.map_err(|_| Status::internal("the server's token is not valid text"))?);
     *user.last_token() = Some(token.clone());
     Ok(InterceptedService::new(channel, token))
@@ -142,5 +143,6 @@ pub async fn call(
             answer => return answer,
         }
     }
-    send(log_in(channel, endpoint, user).await?).await
+    let channel = log_in(channel, endpoint, user).await?;
+    send(channel).await
 }

@@ -15,8 +15,8 @@ pub async fn resident_bytes(options: &Options) -> Result<f64, Failure> {
         Failure::unreachable(format!("{}: its metrics cannot be read: {problem}", endpoint.name()))
     };
     let patience = options.command_timeout.unwrap_or(super::COMMAND_TIMEOUT);
-    let text = super::fetch(options, endpoint.name(), "/metrics", patience).await.map_err(failed)?.body;
-    value(&text, RESIDENT_BYTES).ok_or_else(|| failed(format!("{RESIDENT_BYTES} is not among them")))
+    let metrics = super::fetch(options, endpoint.name(), "/metrics", patience).await.map_err(failed)?;
+    value(&metrics.body, RESIDENT_BYTES).ok_or_else(|| failed(format!("{RESIDENT_BYTES} is not among them")))
 }
 
 fn value(text: &str, name: &str) -> Option<f64> {

@@ -18,11 +18,15 @@ const EXPECTED: &str = "expected a revision, or a time such as '5 min ago', '10:
 pub const TOO_EARLY: &str = "is too early";
 /// A time may be this far ahead of a member's clock.
 const SKEW_MILLIS_MAX: u64 = 2_000;
+const DAY_SECONDS: u64 = 86_400;
+/// The units of a period with their seconds. Any beginning of a name stands for the unit.
+const UNITS: [(&str, u64); 5] =
+    [("seconds", 1), ("minutes", 60), ("hours", 3_600), ("days", DAY_SECONDS), ("weeks", 7 * DAY_SECONDS)];
 
 /// A revision or a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// A revision.
+    /// As the user gave it: it is not checked.
     Revision(i64),
     /// The milliseconds since 1970.
     Time(u64),
@@ -58,14 +62,19 @@ impl Moment {
 
     /// The revision, or the first one after the time.
     pub async fn first_revision(self, client: &Client) -> Result<i64, Failure> {
-        Ok(self.revision(client).await? + i64::from(matches!(self, Moment::Time(_))))
+        let revision = self.revision(client).await?;
+        Ok(match self {
+            Moment::Revision(_) => revision,
+            Moment::Time(_) => revision + 1,
+        })
     }
 }
 
 /// The cluster's last mark at or before a time.
 pub async fn mark_at(client: &Client, millis: u64) -> Result<Mark, Failure> {
     let TimeResponse { early, late, now } = ask(client, TimeRequest { millis, revision: i64::MAX }).await?;
-    let (asked, now) = (format_time(millis), now.unwrap_or_default().millis);
+    let asked = format_time(millis);
+    let now = now.unwrap_or_default().millis;
     let problem = match (early, late) {
         _ if millis > now + SKEW_MILLIS_MAX => {
             format!("{asked} is in the future: the cluster's time is {}", format_time(now))
@@ -81,7 +90,8 @@ pub async fn mark_at(client: &Client, millis: u64) -> Result<Mark, Failure> {
 
 /// The time of a revision, if the cluster knows it.
 pub async fn time_of(client: &Client, revision: i64) -> Option<u64> {
-    time_in(&ask(client, TimeRequest { millis: u64::MAX, revision }).await.ok()?)
+    let answer = ask(client, TimeRequest { millis: u64::MAX, revision }).await.ok()?;
+    time_in(&answer)
 }
 
 /// The time of a revision, from the marks around it. Without an early one it may be of any age.
@@ -124,9 +134,11 @@ pub fn age_words(millis: u64) -> String {
 
 /// A period in the largest unit that suits it.
 pub fn period_words(period: Duration) -> String {
-    match period.as_secs() {
-        seconds @ ..172_800 => words::time(seconds),
-        seconds => counted((seconds / 86_400) as usize, "day"),
+    let seconds = period.as_secs();
+    if seconds < 2 * DAY_SECONDS {
+        words::time(seconds)
+    } else {
+        counted((seconds / DAY_SECONDS) as usize, "day")
     }
 }
 
@@ -137,11 +149,13 @@ pub fn exact_time(millis: u64) -> String {
 
 /// Reads a duration in Go's syntax, or a number with a unit such as `7d` or `5 minutes`.
 pub fn parse_period(text: &str) -> Result<Duration, String> {
-    let (number, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
-    let units = [("seconds", 1), ("minutes", 60), ("hours", 3_600), ("days", 86_400), ("weeks", 604_800)];
+    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
+    let (number, unit) = text.split_at(digits);
     let unit = unit.trim();
+    // A short unit keeps its `s`, so that `ms` does not mean minutes.
     let stem = unit.strip_suffix('s').filter(|stem| stem.len() > 2).unwrap_or(unit);
-    match (number.parse::<u32>(), units.iter().find(|(name, _)| !stem.is_empty() && name.starts_with(stem))) {
+    let unit = UNITS.iter().find(|(name, _)| !stem.is_empty() && name.starts_with(stem));
+    match (number.parse::<u32>(), unit) {
         (Ok(number), Some((_, seconds))) => Ok(Duration::from_secs(*seconds) * number),
         _ => duration::parse(text).map_err(|_| "expected a period such as 500ms, 1h30m or 7d".to_owned()),
     }
@@ -150,11 +164,15 @@ pub fn parse_period(text: &str) -> Result<Duration, String> {
 fn parse_time(text: &str, now: u64) -> Option<u64> {
     let text = text.trim();
     if let Some(period) = text.strip_suffix("ago") {
-        return now.checked_sub(u64::try_from(parse_period(period.trim()).ok()?.as_millis()).ok()?);
+        let period = parse_period(period.trim()).ok()?;
+        let millis = u64::try_from(period.as_millis()).ok()?;
+        return now.checked_sub(millis);
     }
     if let Some(seconds) = text.strip_prefix('@') {
-        return seconds.parse::<u64>().ok()?.checked_mul(1_000);
+        let seconds: u64 = seconds.parse().ok()?;
+        return seconds.checked_mul(1_000);
     }
+
     let (local, zone) = split_zone(text);
     let offset = parse_offset(zone)?;
     let local = local.trim_end().replace(['T', 't'], " ");
@@ -164,7 +182,8 @@ fn parse_time(text: &str, now: u64) -> Option<u64> {
         with_date.or_else(|_| NaiveTime::parse_from_str(&local, form).map(|time| today.and_time(time))).ok()
     };
     let found = read("%H:%M:%S%.f").or_else(|| read("%H:%M"))?;
-    found.and_local_timezone(offset).single()?.timestamp_millis().try_into().ok()
+    let time = found.and_local_timezone(offset).single()?;
+    time.timestamp_millis().try_into().ok()
 }
 
 /// Splits a time before its zone, which may be empty.
@@ -190,7 +209,8 @@ fn parse_offset(zone: &str) -> Option<FixedOffset> {
 fn may_mean_local_time(text: &str, variable: &str) -> bool {
     let zone = variable.trim_start_matches(':').trim_start_matches("Etc/");
     let is_utc = ["", "UTC", "UTC0", "GMT", "GMT0"].contains(&zone);
-    !is_utc && text.contains(':') && split_zone(text).1.is_empty()
+    let (_, named_zone) = split_zone(text);
+    !is_utc && text.contains(':') && named_zone.is_empty()
 }
 
 #[cfg(test)]

@@ -52,12 +52,14 @@ pub async fn open(
 /// # Errors
 /// If the system refuses an option.
 pub fn configure_socket(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&KEEP_ALIVE))
+    stream.set_nodelay(true)?;
+    SockRef::from(stream).set_tcp_keepalive(&KEEP_ALIVE)
 }
 
 async fn dial(authority: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(authority).await?;
-    configure_socket(&stream).map(|()| stream)
+    configure_socket(&stream)?;
+    Ok(stream)
 }
 
 #[cfg(test)]

@@ -63,7 +63,8 @@ impl Summary {
 
     /// Asks in one request, and in two more if the server has no summaries.
     pub async fn ask(channel: Channel) -> Result<Response<Summary>, Status> {
-        let (began, asked) = (Instant::now(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+        let began = Instant::now();
+        let asked = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let response = FullSummaryClient::new(channel.clone()).summary(SummaryRequest::WANTED).await?;
         if let FullSummaryResponse {
             status: Some(status),
@@ -109,8 +110,10 @@ impl Summary {
                 },
             }));
         }
+
         // etcd and earlier versions have no summary.
-        let (mut maintenance, mut observers) = (maintenance(channel.clone()), observers(channel));
+        let mut maintenance = maintenance(channel.clone());
+        let mut observers = observers(channel);
         let request = ListRequest { linearizable: false, observers: true };
         let (status, list) =
             tokio::join!(maintenance.status(StatusRequest {}), observers.member_list(request));
@@ -124,7 +127,8 @@ impl Summary {
 
     /// Asks for the list alone.
     pub async fn ask_list(channel: Channel) -> Result<Response<ListResponse>, Status> {
-        Summary::ask(channel).await?.into_inner().list.map(Response::new)
+        let summary = Summary::ask(channel).await?.into_inner();
+        summary.list.map(Response::new)
     }
 }
 
@@ -145,10 +149,8 @@ impl Client {
     /// The status of a member, also for a client without a user. It gets no fields of etcd 3.6.
     /// The status of a member that has not caught up since its start has no revision.
     pub async fn status(&self) -> Result<FullStatusResponse, Failure> {
-        match self
-            .call(Repeat::Allowed, async |channel| maintenance(channel).status(StatusRequest {}).await)
-            .await
-        {
+        let ask = async |channel| maintenance(channel).status(StatusRequest {}).await;
+        match self.call(Repeat::Allowed, ask).await {
             Err(failure) if is_for_users(&failure) => {
                 Ok(self.call(Repeat::Allowed, Summary::ask).await?.status)
             }

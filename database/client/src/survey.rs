@@ -58,12 +58,15 @@ impl Survey {
         let map = list(&client, ListRequest { serializable, without_sizes: true }).await?;
         let request = MemberListRequest { linearizable: !serializable };
         let members = call!(client, Allowed, cluster.member_list(request)).await?.members;
+
         let request = ListRequest { serializable, without_sizes: false };
         let survey = Survey::new(map, ask_each(options, members, request).await);
+
         let send = async |channel| {
             unless_missing(client::shards(channel).intents(IntentsRequest { serializable }).await)
         };
-        Ok(Survey { intents: client.call(Repeat::Allowed, send).await?.unwrap_or_default(), ..survey })
+        let intents = client.call(Repeat::Allowed, send).await?;
+        Ok(Survey { intents: intents.unwrap_or_default(), ..survey })
     }
 
     /// Sorts the peers, and takes the newest of `map` and their maps.
@@ -151,7 +154,7 @@ impl Survey {
         let answer = self.answer(id)?;
         let is_alike = answer.planned == self.map.planned
             || (rank < answer.shards.len() && range(answer, rank) == self.range(rank));
-        answer.shards.get(rank).filter(|_| is_alike)
+        if is_alike { answer.shards.get(rank) } else { None }
     }
 
     /// The members that answer and have all keys of a shard.
@@ -189,11 +192,12 @@ impl Survey {
     /// The bytes of a shard that have arrived at a member, and all its bytes.
     pub fn copied(&self, rank: usize, id: u64) -> (u64, u64) {
         let bytes = self.figures(rank).unwrap_or_default().bytes;
-        let arrived = |own: &Shard| match &own.copy {
-            _ if own.held => bytes,
-            copy => copy.as_ref().map_or(0, |copy| copy.copied_bytes),
+        let arrived = match self.shard_at(id, rank) {
+            Some(own) if own.held => bytes,
+            Some(own) => own.copy.as_ref().map_or(0, |copy| copy.copied_bytes),
+            None => 0,
         };
-        (self.shard_at(id, rank).map_or(0, arrived), bytes)
+        (arrived, bytes)
     }
 
     /// Why a member does not get on with its copy of a shard.
@@ -201,7 +205,8 @@ impl Survey {
         if self.answer(id).is_none() {
             return Some("it does not answer".to_owned());
         }
-        let obstacle = self.shard_at(id, rank)?.copy.as_ref()?.obstacle.trim_end_matches('.');
+        let own = self.shard_at(id, rank)?;
+        let obstacle = own.copy.as_ref()?.obstacle.trim_end_matches('.');
         (!obstacle.is_empty()).then(|| obstacle.to_owned())
     }
 
@@ -260,9 +265,12 @@ async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest)
             return Err(Failure::unreachable("not started yet"));
         }
         let request = ListRequest { serializable: request.serializable || member.is_learner, ..request };
-        let answer = list(&Client::with_endpoints(options, &member.client_ur_ls)?, request).await?;
-        let is_own = answer.member_id == member.id;
-        is_own.then_some(answer).ok_or_else(|| Failure::refused("another member answers at its client URL"))
+        let client = Client::with_endpoints(options, &member.client_ur_ls)?;
+        let answer = list(&client, request).await?;
+        if answer.member_id != member.id {
+            return Err(Failure::refused("another member answers at its client URL"));
+        }
+        Ok(answer)
     };
     let peer = async |member| {
         let answer = ask(&member).await.map_err(|failure| failure.message.unwrap_or_default());
@@ -274,7 +282,8 @@ async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest)
 /// The leader, if the endpoints know one.
 pub async fn leader(options: &Options) -> Option<u64> {
     let client = Client::new(options).ok()?;
-    Some(call!(client, Allowed, maintenance.status(StatusRequest {})).await.ok()?.leader)
+    let status = call!(client, Allowed, maintenance.status(StatusRequest {})).await.ok()?;
+    Some(status.leader)
 }
 
 /// Why the first copy that is held up does not get on, as a part of a sentence.

@@ -131,7 +131,8 @@ fn identity(
     let key = PrivateKeyDer::from_pem_slice(&read_file("--key", private_key)?)
         .map_err(|error| not_pem("--key", private_key, "a private key", &error))?;
     let identity = client_identity(chain, key, provider).map_err(|error| {
-        let (certificate, private_key) = (certificate.display(), private_key.display());
+        let certificate = certificate.display();
+        let private_key = private_key.display();
         Failure::usage(format!("--cert {certificate} and --key {private_key} cannot be used: {error}"))
     })?;
     Ok(Some(identity))

@@ -17,6 +17,13 @@ const OFFSET_SECONDS_MAX: f64 = 1.0;
 #[derive(Debug, Default)]
 pub struct Links(BTreeMap<(u64, u64), Link>);
 
+/// Two members, in the order of their names.
+#[derive(Clone, Copy)]
+struct Pair {
+    one: u64,
+    other: u64,
+}
+
 impl Links {
     pub fn add(&mut self, Summary { status, links, .. }: &Summary) {
         let Some(header) = &status.header else { return };
@@ -29,90 +36,103 @@ impl Links {
     }
 
     /// Each pair of members once, in the order of their names.
-    fn pairs(&self, name: &dyn Fn(u64) -> String) -> Vec<(u64, u64)> {
+    fn pairs(&self, name: &dyn Fn(u64) -> String) -> Vec<Pair> {
         let named = |id: u64| (name(id), id);
         let ordered = |&(from, to): &(u64, u64)| (named(from).min(named(to)), named(from).max(named(to)));
         let pairs: BTreeSet<_> = self.0.keys().map(ordered).collect();
-        pairs.into_iter().map(|((_, one), (_, other))| (one, other)).collect()
+        pairs.into_iter().map(|((_, one), (_, other))| Pair { one, other }).collect()
     }
 
     /// A figure of a pair, from whichever end has it.
-    fn either<T>(&self, (one, other): (u64, u64), figure: impl Fn(&Link) -> Option<T>) -> Option<T> {
+    fn either<T>(&self, Pair { one, other }: Pair, figure: impl Fn(&Link) -> Option<T>) -> Option<T> {
         [(one, other), (other, one)].iter().find_map(|ends| figure(self.0.get(ends)?))
     }
 
     /// How far the second member's clock is ahead, in seconds.
-    fn offset(&self, (one, other): (u64, u64)) -> Option<f64> {
+    fn offset(&self, Pair { one, other }: Pair) -> Option<f64> {
         let measured = |ends| self.0.get(&ends).and_then(|link| link.clock_offset_seconds);
         measured((one, other)).or_else(|| measured((other, one)).map(|seconds| -seconds))
     }
 
-    fn via(&self, pair: (u64, u64)) -> Option<u64> {
+    fn via(&self, pair: Pair) -> Option<u64> {
         self.either(pair, |link| Some(link.via).filter(|via| *via != 0))
     }
 
     /// Sentences about the first detour and the largest offset, each with a space before it.
     pub fn complaints(&self, name: &dyn Fn(u64) -> String) -> String {
         let pairs = self.pairs(name);
-        let detour = pairs.iter().find_map(|&(one, other)| {
-            let via = name(self.via((one, other))?);
-            Some(format!(" {} and {} reach each other only through {via}.", name(one), name(other)))
-        });
+        let mut sentences = String::new();
+
+        let detour = pairs.iter().find_map(|pair| Some((self.via(*pair)?, *pair)));
+        if let Some((via, Pair { one, other })) = detour {
+            sentences +=
+                &format!(" {} and {} reach each other only through {}.", name(one), name(other), name(via));
+        }
+
         let offsets = pairs.iter().filter_map(|pair| Some((self.offset(*pair)?.abs(), *pair)));
-        let largest = offsets.max_by(|one, other| one.0.total_cmp(&other.0));
-        let clocks =
-            largest.filter(|(seconds, _)| *seconds > OFFSET_SECONDS_MAX).map(|(seconds, (one, other))| {
-                format!(" The clocks of {} and {} differ by {seconds:.1} s.", name(one), name(other))
-            });
-        detour.into_iter().chain(clocks).collect()
+        let largest = offsets.max_by(|(one, _), (other, _)| one.total_cmp(other));
+        if let Some((seconds, Pair { one, other })) = largest
+            && seconds > OFFSET_SECONDS_MAX
+        {
+            sentences +=
+                &format!(" The clocks of {} and {} differ by {seconds:.1} s.", name(one), name(other));
+        }
+        sentences
     }
 
     /// `None` if no member has reported a link.
     pub fn table(&self, name: &dyn Fn(u64) -> String, leader: Option<u64>) -> Option<Table> {
         let mut pairs = self.pairs(name);
-        if pairs.iter().flat_map(|(one, other)| [one, other]).collect::<BTreeSet<_>>().len()
-            > ALL_PAIRS_MEMBERS_MAX
-        {
-            let is_led = |(one, other): (u64, u64)| leader.is_some_and(|id| id == one || id == other);
+        let members: BTreeSet<u64> = pairs.iter().flat_map(|&Pair { one, other }| [one, other]).collect();
+        if members.len() > ALL_PAIRS_MEMBERS_MAX {
+            let is_led = |Pair { one, other }| leader.is_some_and(|id| id == one || id == other);
             pairs.retain(|pair| is_led(*pair) || self.via(*pair).is_some());
         }
+        if pairs.is_empty() {
+            return None;
+        }
+        let rows = pairs.iter().map(|pair| self.row(*pair, name));
+        Some(Table::new("link,round trip,phi,syncs,clock offset", rows))
+    }
+
+    fn row(&self, pair: Pair, name: &dyn Fn(u64) -> String) -> Vec<String> {
+        let Pair { one, other } = pair;
         let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-        let row = |&(one, other): &(u64, u64)| {
-            let sync = |ends| known(self.0.get(&ends).and_then(|link: &Link| link.sync_seconds).map(time));
-            let signed =
-                |seconds: f64| format!("{}{}", if seconds < 0.0 { '-' } else { '+' }, time(seconds.abs()));
-            let via = self.via((one, other)).map(|via| format!(" via {}", name(via)));
-            vec![
-                format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
-                known(self.either((one, other), |link| link.round_trip_seconds).map(time)),
-                known(self.either((one, other), |link| link.phi).map(|phi| format!("{phi:.1}"))),
-                format!("{} / {}", sync((other, one)), sync((one, other))),
-                known(self.offset((one, other)).map(signed)),
-            ]
-        };
-        (!pairs.is_empty())
-            .then(|| Table::new("link,round trip,phi,syncs,clock offset", pairs.iter().map(row)))
+        let sync = |ends| known(self.0.get(&ends).and_then(|link: &Link| link.sync_seconds).map(time));
+        let via = self.via(pair).map(|via| format!(" via {}", name(via)));
+        vec![
+            format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
+            known(self.either(pair, |link| link.round_trip_seconds).map(time)),
+            known(self.either(pair, |link| link.phi).map(|phi| format!("{phi:.1}"))),
+            format!("{} / {}", sync((other, one)), sync((one, other))),
+            known(self.offset(pair).map(signed_time)),
+        ]
     }
 
     /// The links that one member has measured; `None` if it reports none.
     pub fn to_json(&self, member: u64) -> Option<String> {
-        let object = |(_, link): (&(u64, u64), &Link)| {
-            let figures = [
-                ("round_trip_seconds", link.round_trip_seconds),
-                ("phi", link.phi),
-                ("sync_seconds", link.sync_seconds),
-                ("clock_offset_seconds", link.clock_offset_seconds),
-            ];
-            let object = Object::new().text("peer", &format!("{:x}", link.peer));
-            let add = |object: Object, (name, figure): (&str, Option<f64>)| {
-                object.object(name, figure.filter(|it| it.is_finite()).map(|it| it.to_string()))
-            };
-            let via = (link.via != 0).then(|| json::string(&format!("{:x}", link.via)));
-            figures.into_iter().fold(object, add).object("via", via).finish()
-        };
-        let links: Vec<String> = self.0.range((member, 0)..=(member, u64::MAX)).map(object).collect();
+        let measured = self.0.range((member, 0)..=(member, u64::MAX));
+        let links: Vec<String> = measured.map(|(_, link)| link_json(link)).collect();
         (!links.is_empty()).then(|| json::list(links))
     }
+}
+
+fn link_json(link: &Link) -> String {
+    let finite = |figure: Option<f64>| figure.filter(|it| it.is_finite()).map(|it| it.to_string());
+    let via = (link.via != 0).then(|| json::string(&format!("{:x}", link.via)));
+    Object::new()
+        .text("peer", &format!("{:x}", link.peer))
+        .object("round_trip_seconds", finite(link.round_trip_seconds))
+        .object("phi", finite(link.phi))
+        .object("sync_seconds", finite(link.sync_seconds))
+        .object("clock_offset_seconds", finite(link.clock_offset_seconds))
+        .object("via", via)
+        .finish()
+}
+
+fn signed_time(seconds: f64) -> String {
+    let sign = if seconds < 0.0 { '-' } else { '+' };
+    format!("{sign}{}", time(seconds.abs()))
 }
 
 fn time(seconds: f64) -> String {

@@ -131,7 +131,9 @@ impl Report {
                 for warning in &summary.warnings {
                     report.warnings.add(name(&member), warning);
                 }
-                report.outlooks.0.extend(summary.outlook.clone().map(|outlook| (member.id, outlook)));
+                if let Some(outlook) = &summary.outlook {
+                    report.outlooks.0.insert(member.id, outlook.clone());
+                }
                 report.note_details(member.id, summary);
             }
             report.members.push(MemberStatus { member, answer: answer.map(|summary| summary.status) });
@@ -146,8 +148,12 @@ impl Report {
     }
 
     fn note_details(&mut self, id: u64, summary: &Summary) {
-        self.releases.extend(summary.release.clone().map(|release| (id, release)));
-        self.clocks.extend(summary.clock.map(|clock| (id, clock)));
+        if let Some(release) = &summary.release {
+            self.releases.insert(id, release.clone());
+        }
+        if let Some(clock) = summary.clock {
+            self.clocks.insert(id, clock);
+        }
         self.diagnoses.insert(id, summary.diagnosis);
     }
 
@@ -158,7 +164,8 @@ impl Report {
 
     /// The worse of the verdicts on the members and on the shards.
     pub fn verdict(&self) -> Verdict {
-        self.verdict_on_members().max(self.shards.as_ref().map_or(Verdict::Healthy, |shards| shards.verdict))
+        let on_shards = self.shards.as_ref().map_or(Verdict::Healthy, |shards| shards.verdict);
+        self.verdict_on_members().max(on_shards)
     }
 
     fn verdict_on_members(&self) -> Verdict {
@@ -182,7 +189,7 @@ impl Report {
         self.standing() + &self.complaints()
     }
 
-    /// The same in lines. The first is short, and has as many remarks as fit.
+    /// [`Report::sentence`] in lines. The first is short, and has as many remarks as fit.
     fn lines(&self) -> Vec<String> {
         let mut lines = vec![self.standing()];
         for remark in self.remarks() {
@@ -200,7 +207,8 @@ impl Report {
         let counted = self.counted();
         match (self.failures_allowed(), self.leader()) {
             (Some(allowed), Some(leader)) => {
-                let (verdict, leader) = (self.verdict(), self.name_of(leader));
+                let verdict = self.verdict();
+                let leader = self.name_of(leader);
                 let stop = if self.observers.is_empty() { ';' } else { '.' };
                 format!("{verdict:?}: {counted}, {leader} leads{stop} {}.", self.may_fail(allowed))
             }
@@ -208,9 +216,10 @@ impl Report {
         }
     }
 
-    /// The same as [`Report::sentence`], as a heading and the text below it.
+    /// [`Report::sentence`] as a heading and the text below it.
     pub fn heading_and_text(&self) -> (String, String) {
-        let (verdict, counted) = (self.verdict(), self.counted());
+        let verdict = self.verdict();
+        let counted = self.counted();
         let (heading, standing) = match (self.failures_allowed(), self.leader()) {
             (Some(allowed), Some(leader)) => {
                 let heading = match (self.verdict_on_members(), verdict) {
@@ -244,11 +253,13 @@ impl Report {
     }
 
     fn is_cut_off(&self, member: &MemberStatus) -> bool {
-        self.leader().zip(member.answer.as_ref().ok()).is_some_and(|(leader, status)| status.leader != leader)
+        let Ok(status) = &member.answer else { return false };
+        self.leader().is_some_and(|leader| status.leader != leader)
     }
 
     fn counted(&self) -> String {
-        let (all, answering) = (self.members.len(), self.answering().count());
+        let all = self.members.len();
+        let answering = self.answering().count();
         let answer = if answering == 1 { "answers" } else { "answer" };
         format!("{answering} of {all} members {answer}")
     }
@@ -258,7 +269,8 @@ impl Report {
         match self.failures_allowed() {
             None if self.views.is_split() => SPLIT.to_owned(),
             None if !self.observers.is_empty() => {
-                let (voters, working) = (self.voters().count(), self.working_voters());
+                let voters = self.voters().count();
+                let working = self.working_voters();
                 format!("but the cluster needs {} of its {voters} voters, and has {working}", voters / 2 + 1)
             }
             None if self.voters().count() == 1 => "but the only voter does not work".to_owned(),
@@ -278,6 +290,7 @@ impl Report {
             };
             return format!("{} vote, {allowed} of them may fail", self.voters().count());
         }
+
         let votes = if self.observers.is_empty() {
             String::new()
         } else {
@@ -325,19 +338,20 @@ impl Report {
 
     /// The sentences about the copies. Every cure but a restart needs a leader.
     fn about_shards(&self, shards: &Health) -> String {
-        let down = || self.members.iter().filter(|it| it.answer.is_err()).map(|it| &it.member);
+        let down: Vec<&Member> = self.silent().collect();
         let outlook = self.outlooks.of(self.leader()).cloned().unwrap_or_default();
-        let is_announced = down().count() > 0 && down().all(|it| outlook.away_seconds.contains_key(&it.id));
+        let is_away = |member: &&Member| outlook.away_seconds.contains_key(&member.id);
+        let is_announced = !down.is_empty() && down.iter().all(is_away);
         match (self.failures_allowed(), self.leader()) {
             (Some(_), Some(_)) if !is_announced => {
                 shards.text.clone() + &shards.advice(&outlook, &|id| self.name_of(id))
             }
             // Perhaps only this client does not reach the others.
             _ if self.answering().any(|(_, status)| status.leader != 0) => shards.text.clone(),
-            (None, _) if down().count() > 0 => format!(
+            (None, _) if !down.is_empty() => format!(
                 " No shard takes changes. Start {} again. If most voters are lost for good, see `--force-new-cluster` \
                  in the manual's page on shards.",
-                listed(&Vec::from_iter(down().map(name)))
+                listed(&Vec::from_iter(down.into_iter().map(name)))
             ),
             _ => " No shard takes changes.".to_owned(),
         }
@@ -361,8 +375,8 @@ impl Report {
 
     /// The document of `synod status --json`, on one line.
     pub fn to_json(&self) -> String {
-        let cluster =
-            self.answering().find_map(|(_, status)| status.header.as_ref()).map_or(0, |h| h.cluster_id);
+        let header = self.answering().find_map(|(_, status)| status.header.as_ref());
+        let cluster = header.map_or(0, |header| header.cluster_id);
         let leader = self.leader().map_or("null".into(), |id| json::string(&format!("{id:x}")));
         let allowed = self.failures_allowed().map_or("null".into(), |count| count.to_string());
         Object::new()
@@ -378,23 +392,7 @@ impl Report {
             .object("backup_age_seconds", self.backups.age_seconds.map(|age| format!("{age:.3}")))
             .object("backup_writer", self.backups.writer_json())
             .object("shards", self.shards.as_ref().map(Health::to_json))
-            .object(
-                "planner",
-                self.outlooks.of(self.leader()).map(|outlook| {
-                    let planner =
-                        Object::new().text("mode", &outlook.auto).text("next_step", &outlook.next_step);
-                    let obstacles = outlook.obstacles.iter().map(|it| {
-                        let kind = Object::new().text("need", &it.need).text("reason", &it.reason);
-                        kind.number("shards", it.ranks.len() as u64)
-                            .text("text", &planner::obstacle(it))
-                            .finish()
-                    });
-                    planner
-                        .number("next_step_seconds", outlook.next_step_seconds)
-                        .list("waiting", obstacles)
-                        .finish()
-                }),
-            )
+            .object("planner", self.outlooks.of(self.leader()).map(planner::to_json))
             .raw("members", &json::list(self.members.iter().map(|member| self.member_json(member))))
             .list("unlisted", self.unlisted.iter().map(|member| self.member_json(member)))
             .finish()
@@ -421,6 +419,10 @@ impl Report {
         self.members.iter().filter_map(|member| Some((&member.member, member.answer.as_ref().ok()?)))
     }
 
+    fn silent(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.answer.is_err()).map(|member| &member.member)
+    }
+
     /// How many more voters may fail without losing the majority; `None` if it is lost, or if the
     /// cluster is split.
     fn failures_allowed(&self) -> Option<usize> {
@@ -433,9 +435,8 @@ impl Report {
 
     /// The leader of the newest known term, if it answers.
     pub fn leader(&self) -> Option<u64> {
-        let newest =
-            self.answering().filter(|(_, status)| status.leader != 0).max_by_key(|(_, s)| s.raft_term)?;
-        let leader = newest.1.leader;
+        let led = self.answering().map(|(_, status)| status).filter(|status| status.leader != 0);
+        let leader = led.max_by_key(|status| status.raft_term)?.leader;
         self.answering().any(|(member, _)| member.id == leader).then_some(leader)
     }
 
@@ -448,12 +449,15 @@ impl Report {
     /// What makes room in a divided keyspace, as the end of the sentence about its alarm.
     fn cure_for_room(&self) -> &'static str {
         let waits_for = |reason| self.outlooks.waits(self.leader(), "room", reason);
-        match () {
-            () if self.failures_allowed().and(self.leader()).is_none() || waits_for("single_key") => "",
-            // A warning names the disk, and says what it lacks.
-            () if self.diagnoses.values().any(|diagnosis| diagnosis.is_disk_full) => "",
-            () if waits_for("off") => ". Compact the history, or run `synod shard auto repair`",
-            () => ". Compact the history, raise the quota, or add members",
+        let can_serve = self.failures_allowed().is_some() && self.leader().is_some();
+        // A warning names such a disk, and says what it lacks.
+        let has_full_disk = self.diagnoses.values().any(|diagnosis| diagnosis.is_disk_full);
+        if !can_serve || waits_for("single_key") || has_full_disk {
+            ""
+        } else if waits_for("off") {
+            ". Compact the history, or run `synod shard auto repair`"
+        } else {
+            ". Compact the history, raise the quota, or add members"
         }
     }
 
@@ -476,32 +480,35 @@ impl Report {
     }
 
     fn table(&self) -> Table {
-        let row = |member: &MemberStatus| {
-            let endpoint = member.member.client_ur_ls.first().cloned().unwrap_or_default();
-            let mut row = vec![name(&member.member), self.role(member).to_owned(), endpoint];
-            let release = self.releases.get(&member.member.id);
-            match &member.answer {
-                Ok(status) => row.extend([
-                    status.raft_term.to_string(),
-                    status.raft_applied_index.to_string(),
-                    self.newest_index().saturating_sub(status.raft_applied_index).to_string(),
-                    size(status.db_size),
-                    status.version.clone(),
-                    release.map_or("-".into(), |release| release.version.clone()),
-                    release.map_or("-".into(), |release| release.format_level.to_string()),
-                    self.clocks.get(&member.member.id).map_or("-".into(), ClockOffset::to_string),
-                    member.note(),
-                ]),
-                Err(reason) => {
-                    row.extend(std::iter::repeat_n("-".to_owned(), 8));
-                    let kind = if self.is_observer(member) { "an observer; " } else { "" };
-                    row.push(format!("{kind}{reason}"));
-                }
-            }
-            row
-        };
         let headings = "member,role,endpoint,term,applied,behind,size,version,synod,level,clock,note";
-        Table::new(headings, self.members.iter().chain(&self.unlisted).map(row))
+        Table::new(headings, self.members.iter().chain(&self.unlisted).map(|member| self.row(member)))
+    }
+
+    fn row(&self, member: &MemberStatus) -> Vec<String> {
+        // The cells between the endpoint and the note.
+        const FIGURES: usize = 8;
+        let endpoint = member.member.client_ur_ls.first().cloned().unwrap_or_default();
+        let mut row = vec![name(&member.member), self.role(member).to_owned(), endpoint];
+        let release = self.releases.get(&member.member.id);
+        match &member.answer {
+            Ok(status) => row.extend([
+                status.raft_term.to_string(),
+                status.raft_applied_index.to_string(),
+                self.newest_index().saturating_sub(status.raft_applied_index).to_string(),
+                size(status.db_size),
+                status.version.clone(),
+                release.map_or("-".into(), |release| release.version.clone()),
+                release.map_or("-".into(), |release| release.format_level.to_string()),
+                self.clocks.get(&member.member.id).map_or("-".into(), ClockOffset::to_string),
+                member.note(),
+            ]),
+            Err(reason) => {
+                row.extend(std::iter::repeat_n("-".to_owned(), FIGURES));
+                let kind = if self.is_observer(member) { "an observer; " } else { "" };
+                row.push(format!("{kind}{reason}"));
+            }
+        }
+        row
     }
 
     fn member_json(&self, member: &MemberStatus) -> String {
@@ -532,13 +539,13 @@ impl Report {
                 .object("clock_error_seconds", clock.map(|clock| format!("{:.9}", clock.error_seconds)))
                 .object("links", self.links.to_json(member.member.id)),
         };
-        match self.releases.get(&member.member.id) {
+        let fields = match self.releases.get(&member.member.id) {
             Some(release) => {
                 fields.text("synod_version", &release.version).number("format_level", release.format_level)
             }
             None => fields,
-        }
-        .finish()
+        };
+        fields.finish()
     }
 }
 

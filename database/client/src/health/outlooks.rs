@@ -14,10 +14,11 @@ impl Outlooks {
     /// Whether some member serves worse than it seems to, or soon will. Only the leader's view of
     /// the others counts.
     pub fn show_trouble(&self, leader: Option<u64>) -> bool {
-        self.of(leader).is_some_and(|outlook| {
-            !outlook.behind.is_empty()
-                || outlook.fill_percents.values().any(|fill| *fill > NEARLY_FULL_PERCENT)
-        }) || self.0.values().any(|it| it.is_cut_off)
+        let is_troubled = |outlook: &Outlook| {
+            let has_nearly_full = outlook.fill_percents.values().any(|fill| *fill > NEARLY_FULL_PERCENT);
+            !outlook.behind.is_empty() || has_nearly_full
+        };
+        self.of(leader).is_some_and(is_troubled) || self.0.values().any(|outlook| outlook.is_cut_off)
     }
 
     /// Sentences, each with a space before it.
@@ -29,8 +30,8 @@ impl Outlooks {
 
     /// Whether the planner leaves some shard without what it needs, for a reason.
     pub fn waits(&self, leader: Option<u64>, need: &str, reason: &str) -> bool {
-        self.of(leader)
-            .is_some_and(|outlook| outlook.obstacles.iter().any(|it| it.need == need && it.reason == reason))
+        let Some(outlook) = self.of(leader) else { return false };
+        outlook.obstacles.iter().any(|obstacle| obstacle.need == need && obstacle.reason == reason)
     }
 
     pub fn of(&self, member: Option<u64>) -> Option<&Outlook> {

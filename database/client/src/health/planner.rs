@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_api::summary::{Assessment, Obstacle, Outlook};
 
+use crate::json::Object;
 use crate::words::{self, counted, listed, verb};
 
 /// From this share of its quota on, a member is remarked on.
@@ -14,47 +15,68 @@ pub(super) const NEARLY_FULL_PERCENT: u64 = 90;
 /// The sentences for the leader's outlook, each with a space before it.
 pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> String {
     let are = |ids: &[u64]| format!("{} {}", listed(&names(ids, name)), verb(ids.len(), "is", "are"));
-    let mut sentences = Vec::from_iter(outlook.assessment.iter().flat_map(|it| about_members(it, name)));
-    sentences.extend((!outlook.behind.is_empty()).then(|| are(&outlook.behind) + " catching up"));
-    sentences.extend((!outlook.leaving.is_empty()).then(|| are(&outlook.leaving) + " leaving"));
+    let mut sentences = Vec::new();
+    if let Some(assessment) = &outlook.assessment {
+        sentences.extend(about_members(assessment, name));
+    }
+    if !outlook.behind.is_empty() {
+        sentences.push(are(&outlook.behind) + " catching up");
+    }
+    if !outlook.leaving.is_empty() {
+        sentences.push(are(&outlook.leaving) + " leaving");
+    }
+
     let mut away = BTreeMap::<String, Vec<u64>>::new();
-    outlook.away_seconds.iter().for_each(|(id, left)| away.entry(words::time(*left)).or_default().push(*id));
-    sentences
-        .extend(away.iter().map(|(time, ids)| format!("{} announced as away for another {time}", are(ids))));
-    sentences.extend(outlook.stopped_by_zone.map(|stopped| {
-        match (stopped as usize, outlook.lost_with_zone as usize) {
-            (0, _) => "Every shard survives the loss of a zone".to_owned(),
-            (_, 0) => format!(
-                "The loss of a zone would lose no key, but could stop changes to {}",
-                counted(stopped as usize, "shard")
-            ),
-            (_, lost) => {
-                format!("The loss of a zone could take all running copies of {}", counted(lost, "shard"))
-            }
-        }
-    }));
+    for (id, seconds) in &outlook.away_seconds {
+        away.entry(words::time(*seconds)).or_default().push(*id);
+    }
+    for (time, ids) in &away {
+        sentences.push(format!("{} announced as away for another {time}", are(ids)));
+    }
+
+    if let Some(stopped) = outlook.stopped_by_zone {
+        sentences.push(about_loss_of_zone(stopped as usize, outlook.lost_with_zone as usize));
+    }
     if outlook.votes_in_one_zone > 0 {
         sentences.push(format!(
             "One zone has {}, so its loss would stop the cluster",
             counted(outlook.votes_in_one_zone as usize, "vote")
         ));
     }
+
     let (full, fills): (Vec<u64>, Vec<u64>) =
         outlook.fill_percents.iter().filter(|(_, fill)| **fill >= NOTABLE_PERCENT).unzip();
-    sentences.extend(
-        fills
-            .iter()
-            .max()
-            .map(|most| format!("{} {}{most} % full", are(&full), verb(full.len(), "", "up to "))),
-    );
+    if let Some(most) = fills.iter().max() {
+        sentences.push(format!("{} {}{most} % full", are(&full), verb(full.len(), "", "up to ")));
+    }
+
     sentences.extend(outlook.obstacles.iter().map(obstacle));
     if !outlook.next_step.is_empty() {
-        let when = Some(outlook.next_step_seconds)
-            .filter(|seconds| *seconds > 0)
-            .map(|seconds| format!(", in {}", words::time(seconds)));
-        sentences.push(format!("Next step{}: {}", when.unwrap_or_default(), outlook.next_step));
+        let when = match outlook.next_step_seconds {
+            0 => String::new(),
+            seconds => format!(", in {}", words::time(seconds)),
+        };
+        sentences.push(format!("Next step{when}: {}", outlook.next_step));
     }
     sentences.iter().map(|sentence| format!(" {sentence}.")).collect()
+}
+
+/// The value of `planner` in the document of `synod status --json`.
+pub(super) fn to_json(outlook: &Outlook) -> String {
+    let waiting = outlook.obstacles.iter().map(|waiting| {
+        Object::new()
+            .text("need", &waiting.need)
+            .text("reason", &waiting.reason)
+            .number("shards", waiting.ranks.len() as u64)
+            .text("text", &obstacle(waiting))
+            .finish()
+    });
+    Object::new()
+        .text("mode", &outlook.auto)
+        .text("next_step", &outlook.next_step)
+        .number("next_step_seconds", outlook.next_step_seconds)
+        .list("waiting", waiting)
+        .finish()
 }
 
 /// The names of members, in alphabetical order.
@@ -82,6 +104,20 @@ fn about_members(assessment: &Assessment, name: &dyn Fn(u64) -> String) -> Vec<S
     sentences
 }
 
+/// A sentence without a full stop about the shards that the loss of a zone would stop or lose.
+fn about_loss_of_zone(stopped: usize, lost: usize) -> String {
+    if stopped == 0 {
+        "Every shard survives the loss of a zone".to_owned()
+    } else if lost == 0 {
+        format!(
+            "The loss of a zone would lose no key, but could stop changes to {}",
+            counted(stopped, "shard")
+        )
+    } else {
+        format!("The loss of a zone could take all running copies of {}", counted(lost, "shard"))
+    }
+}
+
 /// Such as `9 shards lack a copy: no member has room`.
 pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> String {
     let form = |singular, plural| verb(ranks.len(), singular, plural);
@@ -90,6 +126,7 @@ pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> 
         let key = if key.is_empty() { String::new() } else { format!(" ({})", words::key(key)) };
         return format!("The history of a single key{key} fills the members of {shards}; compact it");
     }
+
     let trouble = match need.as_str() {
         "copy" => form("lacks a copy", "lack a copy"),
         "evacuation" => form("has yet to leave a member", "have yet to leave a member"),

@@ -98,10 +98,20 @@ impl Grouped {
 
     /// A sentence for each text, which is the rest of a sentence about one member.
     pub fn sentences(&self) -> impl Iterator<Item = String> {
-        self.0
-            .iter()
-            .map(|(text, names)| format!("{}{} {text}.", verb(names.len(), "", "Each of "), listed(names)))
+        self.0.iter().map(|(text, names)| {
+            let each_of = verb(names.len(), "", "Each of ");
+            format!("{each_of}{} {text}.", listed(names))
+        })
     }
+}
+
+/// How new a member's log is. The fields count in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Recency {
+    has_entries: bool,
+    is_sound: bool,
+    term: u64,
+    index: u64,
 }
 
 impl Report {
@@ -144,6 +154,7 @@ impl Report {
                 }
             }
         }
+
         let mut alarms = Vec::new();
         for kind in raised.iter().map(|(kind, _)| *kind).collect::<BTreeSet<_>>() {
             let ids = raised.iter().filter(|(other, _)| *other == kind).map(|(_, id)| *id);
@@ -183,21 +194,15 @@ impl Report {
         if self.answering().any(|(_, status)| status.leader != 0) || self.views.is_split() {
             return None;
         }
-        let recency = |member: &&MemberStatus| match self.diagnosis(member).log_end {
-            Some(end) => (end.index > 0, !end.is_diverged, end.term, end.index),
-            // An earlier version tells only its commit index.
-            None => {
-                let (term, index) = member.answer.as_ref().map_or((0, 0), |it| (it.raft_term, it.raft_index));
-                (index > 0, !member.has_ailment(), term, index)
-            }
-        };
-        let newest = self.members.iter().filter(|member| member.answer.is_ok()).max_by_key(recency)?;
+
+        let answering = self.members.iter().filter(|member| member.answer.is_ok());
+        let newest = answering.max_by_key(|member| self.recency(member))?;
         if let Some(advice) = newest.errors().find(|error| Error::of(error) == Error::Advice) {
             return Some(format!("T{}.{}", &advice[1..], self.advice_on_older_versions(newest)));
         }
+
         let chosen = self.diagnosis(newest).member_to_force?;
-        let down =
-            Vec::from_iter(self.members.iter().filter(|it| it.answer.is_err()).map(|it| name(&it.member)));
+        let down = Vec::from_iter(self.silent().map(name));
         let answers = self.answering().any(|(member, _)| member.id == chosen);
         if down.is_empty() || !answers || self.failures_allowed().is_some() {
             return None;
@@ -216,6 +221,22 @@ impl Report {
         ))
     }
 
+    fn recency(&self, member: &MemberStatus) -> Recency {
+        if let Some(end) = self.diagnosis(member).log_end {
+            return Recency {
+                has_entries: end.index > 0,
+                is_sound: !end.is_diverged,
+                term: end.term,
+                index: end.index,
+            };
+        }
+        // An earlier version tells only its commit index.
+        let status = member.answer.as_ref();
+        let term = status.map_or(0, |status| status.raft_term);
+        let index = status.map_or(0, |status| status.raft_index);
+        Recency { has_entries: index > 0, is_sound: !member.has_ailment(), term, index }
+    }
+
     /// A sentence about the members beside which the `newest` would not be forced, because they do
     /// not tell it the ends of their logs. It is empty, or has a space before it.
     fn advice_on_older_versions(&self, newest: &MemberStatus) -> String {
@@ -224,6 +245,7 @@ impl Report {
         if diagnosis.member_to_force.is_none() || self.shards.is_some() {
             return String::new();
         }
+
         let mut older = Vec::new();
         for member in &self.members {
             let is_recovering = member.errors().any(|error| Error::of(error) == Error::Recovering);
@@ -231,9 +253,10 @@ impl Report {
                 older.push(member);
             }
         }
+
         // An older version accepts the flag beside any member without a leader.
-        if older.is_empty() || older.iter().any(|member| Some(member.member.id) == diagnosis.member_to_force)
-        {
+        let is_older_forced = older.iter().any(|member| Some(member.member.id) == diagnosis.member_to_force);
+        if older.is_empty() || is_older_forced {
             return String::new();
         }
         let names = Vec::from_iter(older.iter().map(|member| name(&member.member)));

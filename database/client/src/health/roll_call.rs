@@ -41,6 +41,7 @@ impl Report {
         let client = Client::new(options)?;
         let first = client.call(Repeat::Allowed, Summary::ask_list).await?;
         let mut roll_call = RollCall { first, replies: Vec::new() };
+
         let of_endpoint = async |(name, one): (String, Client)| Reply::of(Ok(one), vec![name], None).await;
         let of_member = async |member: Member| {
             let client = Client::with_endpoints(options, &member.client_ur_ls);
@@ -52,6 +53,7 @@ impl Report {
         );
         roll_call.replies.extend(of_members);
         roll_call.replies.extend(of_endpoints);
+
         let of_others = join_all(roll_call.unasked().into_iter().map(of_member)).await;
         roll_call.replies.extend(of_others);
         Ok(roll_call.report())
@@ -66,8 +68,8 @@ impl Reply {
 
     /// The member that has answered.
     fn author(&self) -> Option<u64> {
-        let header = self.answer.as_ref().ok()?.status.header.as_ref();
-        header.map(|header| header.member_id).or(self.expected)
+        let summary = self.answer.as_ref().ok()?;
+        summary.status.header.as_ref().map(|header| header.member_id).or(self.expected)
     }
 }
 
@@ -104,6 +106,7 @@ impl RollCall {
             (member, answer)
         });
         let mut report = Report::of_summaries(answers, list.observers.clone());
+
         for reply in &self.replies {
             let (Some(id), Ok(summary)) = (reply.author(), &reply.answer) else { continue };
             report.views.add(summary);
@@ -111,6 +114,7 @@ impl RollCall {
                 report.add_unlisted(self.completed(Member { id, ..Member::default() }), summary);
             }
         }
+
         // Otherwise the row of a silent member says the same.
         if report.members.iter().all(|member| member.answer.is_ok()) {
             let silent =
@@ -166,14 +170,13 @@ impl RollCall {
         let Some(reply) = self.replies.iter().find(|reply| reply.expected == Some(id)) else {
             // Without a leader, all that answer may have lost the entry with its client URLs.
             let is_known = self.summaries().any(|summary| summary.status.leader != 0);
-            return Err(if is_known {
-                "not started yet"
-            } else {
-                "no client URL is known; give its endpoint"
-            }
-            .to_owned());
+            let reason =
+                if is_known { "not started yet" } else { "no client URL is known; give its endpoint" };
+            return Err(reason.to_owned());
         };
-        reply.answer.as_ref().map_err(String::clone)?;
+        if let Err(reason) = &reply.answer {
+            return Err(reason.clone());
+        }
         let other = self.completed(Member { id: reply.author().unwrap_or_default(), ..Member::default() });
         Err(format!("{} answers at its client URL", name(&other)))
     }

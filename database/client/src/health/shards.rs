@@ -23,14 +23,17 @@ pub struct Health {
     pub(crate) losses_allowed: Option<usize>,
     /// Sentences, each with a space before it.
     pub text: String,
-    /// The members of the shards without a running replica, and all holders that are down.
+    /// The names of the members of the shards without a running replica.
     lost: Vec<String>,
+    /// The members that shall hold a shard and do not answer, in ascending order.
     down: Vec<u64>,
     /// Whether the plan has too few copies of some shard.
     lacks_copies: bool,
-    /// The members that do not answer, in ascending order, and those that do and are no learners.
+    /// The members that do not answer, in ascending order.
     silent: Vec<u64>,
+    /// The members that answer and are no learners.
     able: Vec<u64>,
+    /// The number of shards.
     count: usize,
     copies: u32,
 }
@@ -38,13 +41,17 @@ pub struct Health {
 impl Health {
     /// The state according to one member's map. `None` if the keyspace is whole.
     pub fn new(map: ListResponse, members: &[MemberStatus]) -> Option<Health> {
+        if !map.divided {
+            return None;
+        }
         let peer = |status: &MemberStatus| Peer {
             member: status.member.clone(),
             answer: status.answer.as_ref().map(|_| ListResponse::default()).map_err(String::clone),
         };
-        let ailing = Vec::from_iter(members.iter().filter(|it| it.has_ailment()).map(|it| it.member.id));
-        map.divided
-            .then(|| Health::with_ailing(&Survey::new(map, members.iter().map(peer).collect()), &ailing))
+        let ailing = members.iter().filter(|status| status.has_ailment());
+        let ailing = Vec::from_iter(ailing.map(|status| status.member.id));
+        let survey = Survey::new(map, members.iter().map(peer).collect());
+        Some(Health::with_ailing(&survey, &ailing))
     }
 
     /// The state according to the answers of all members.
@@ -70,7 +77,9 @@ impl Health {
         let short = ranks(&|_, shard| spare(shard).is_some() && up(shard) < copies);
 
         let mut text = String::new();
-        if let Some(allowed) = losses_allowed.filter(|_| short.is_empty()) {
+        if short.is_empty()
+            && let Some(allowed) = losses_allowed
+        {
             let allowed = if allowed == 0 { "none".to_owned() } else { allowed.to_string() };
             text += &format!(" Each key has {}; {allowed} may be lost.", counted(copies, "copy"));
         }
@@ -90,6 +99,7 @@ impl Health {
             "take no changes: most of their replicas are down",
         );
         say(&short, "has too few copies", "have too few copies");
+
         let verdict = match losses_allowed {
             None => Verdict::Unhealthy,
             Some(_) if !short.is_empty() => Verdict::Degraded,
@@ -102,6 +112,7 @@ impl Health {
                 grouped(entries)
             );
         }
+
         let down = shards.iter().flat_map(|shard| &shard.target).filter(|id| survey.answer(**id).is_none());
         let able = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
         let silent = survey.peers.iter().filter(|peer| peer.answer.is_err());
@@ -133,6 +144,7 @@ impl Health {
         let mut down = [&self.down[..], &assessment.absent_with_zone].concat();
         down.retain(|id| self.silent.contains(id) && !outlook.away_seconds.contains_key(id));
         let down = names(&down, name);
+
         let cure = match assessment.remedy.as_str() {
             // The leader has not noticed a change yet, or a command would not reach some member.
             _ if assessment.absent != self.silent => None,
@@ -164,20 +176,29 @@ impl Health {
     /// The remedy as far as it can be told without sizes. A leader of an earlier version names
     /// none.
     fn estimate(&self, outlook: &Outlook) -> Assessment {
-        let waits_for = |reason| outlook.obstacles.iter().any(|it| it.need == "copy" && it.reason == reason);
+        let waits_for = |reason| {
+            outlook.obstacles.iter().any(|obstacle| obstacle.need == "copy" && obstacle.reason == reason)
+        };
         let is_excused = |id: &u64| outlook.leaving.contains(id) || outlook.away_seconds.contains_key(id);
         let mut assessment = Assessment::default();
         assessment.absent.clone_from(&self.silent);
         assessment.recalled.extend(self.able.iter().copied().filter(is_excused));
+
         let copies = self.copies as usize;
-        assessment.remedy += match () {
-            () if self.down.is_empty() && !self.lacks_copies => "",
-            () if waits_for("no_room") => "make_room",
-            () if waits_for("no_source") || waits_for("unmeasured") => "",
-            () if self.able.len() < copies => "add_member",
-            () if self.able.len() - assessment.recalled.len() < copies => "back",
-            () => "rebalance",
+        let remedy = if self.down.is_empty() && !self.lacks_copies {
+            ""
+        } else if waits_for("no_room") {
+            "make_room"
+        } else if waits_for("no_source") || waits_for("unmeasured") {
+            ""
+        } else if self.able.len() < copies {
+            "add_member"
+        } else if self.able.len() - assessment.recalled.len() < copies {
+            "back"
+        } else {
+            "rebalance"
         };
+        assessment.remedy = remedy.to_owned();
         assessment
     }
 

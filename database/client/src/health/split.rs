@@ -47,21 +47,22 @@ impl Views {
     /// Adds a member's view, unless it has answered before.
     pub fn add(&mut self, Summary { status, list, diagnosis, .. }: &Summary) {
         let Some(header) = &status.header else { return };
-        let (cluster, id) = (header.cluster_id, header.member_id);
-        if self.views.iter().any(|view| (view.cluster, view.id) == (cluster, id)) {
+        let cluster = header.cluster_id;
+        let id = header.member_id;
+        if self.views.iter().any(|view| view.cluster == cluster && view.id == id) {
             return;
         }
         let listed = list.as_ref().ok().map(|list| &list.members);
         let named = listed.into_iter().flatten().filter(|member| !member.name.is_empty());
         self.names.extend(named.map(|member| (member.id, name(member))));
         let members = listed.map(|members| members.iter().map(|member| member.id).collect());
-        let revision = header.revision;
+
         self.views.push(View {
             cluster,
             id,
             leader: status.leader,
             term: status.raft_term,
-            revision,
+            revision: header.revision,
             last_index: diagnosis.log_end.map(|end| end.index),
             members,
         });
@@ -85,11 +86,12 @@ impl Views {
     /// advice compares the revisions.
     pub fn advice(&self) -> Option<String> {
         if self.is_split() {
-            let newest =
-                self.sides().into_values().filter_map(|side| side.into_iter().max_by_key(|it| it.revision));
-            let mut revisions = Vec::from_iter(
-                newest.map(|view| format!("{} has revision {}", self.name_of(view.id), view.revision)),
-            );
+            let mut revisions = Vec::new();
+            for side in self.sides().into_values() {
+                if let Some(newest) = side.into_iter().max_by_key(|view| view.revision) {
+                    revisions.push(format!("{} has revision {}", self.name_of(newest.id), newest.revision));
+                }
+            }
             revisions.sort();
             return Some(format!(
                 "Choose the cluster to keep: {}, and each may have writes that the other lacks. Save those that you \
@@ -97,6 +99,7 @@ impl Views {
                 revisions.join(", ")
             ));
         }
+
         let (leader, strangers) = self.strangers()?;
         let newest = strangers.iter().max_by_key(|view| view.revision)?;
         if newest.revision <= leader.revision {

@@ -65,7 +65,9 @@ impl Figures {
     }
 
     pub(super) fn add(&mut self, other: &Figures) {
-        self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own += other);
+        for (own, other) in self.0.iter_mut().zip(other.0) {
+            *own += other;
+        }
     }
 
     pub(super) fn without(&self, part: &Figures) -> Figures {
@@ -80,8 +82,10 @@ impl Figures {
 
     pub(super) fn to_json(self, columns: &[Column]) -> Map<String, Value> {
         let field = |column: &Column| {
-            let digits = if *column as usize >= Column::Deleted as usize { 1.0 } else { 1e3 };
-            (NAMES[*column as usize].to_owned(), ((self[*column] * digits).round() / digits).into())
+            let is_rate = (*column as usize) < Column::Deleted as usize;
+            let scale = if is_rate { 1e3 } else { 1.0 };
+            let rounded = (self[*column] * scale).round() / scale;
+            (NAMES[*column as usize].to_owned(), rounded.into())
         };
         columns.iter().map(field).collect()
     }

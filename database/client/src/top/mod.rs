@@ -41,11 +41,18 @@ pub struct Top {
     pub is_counting: bool,
     keys: BTreeMap<Bytes, Figures>,
     /// By address and user.
-    clients: BTreeMap<(String, String), (Figures, f32)>,
+    clients: BTreeMap<(String, String), Usage>,
     /// The requests per second in steps of ten seconds, the newest first.
     rates: Vec<f32>,
     /// The keys whose sizes are known.
     sized: Vec<Span>,
+}
+
+/// What one client has done at all members.
+#[derive(Debug, Default)]
+struct Usage {
+    figures: Figures,
+    slowest_seconds: f32,
 }
 
 /// A row of the table of clients.
@@ -72,15 +79,21 @@ impl Top {
         let TrafficResponse { seconds, keys, clients, rates } = traffic;
         self.seconds = self.seconds.max(seconds);
         self.rates.resize(self.rates.len().max(rates.len()), 0.0);
-        self.rates.iter_mut().zip(rates).for_each(|(sum, rate)| *sum += rate);
-        keys.iter().for_each(|row| self.add_key(row, seconds));
-        for row in if self.prefix.is_empty() { clients } else { keys } {
+        for (sum, rate) in self.rates.iter_mut().zip(rates) {
+            *sum += rate;
+        }
+        for row in &keys {
+            self.add_key(row, seconds);
+        }
+
+        let client_rows = if self.prefix.is_empty() { clients } else { keys };
+        for row in client_rows {
             // The bytes of a call include those of its reads and changes.
             let counts_bytes = !self.prefix.is_empty() || matches!(row.kind(), Kind::Requests | Kind::Events);
             let own = Figures::of_row(&row, seconds, counts_bytes);
-            let (figures, slowest) = self.clients.entry((row.address, row.user)).or_default();
-            figures.add(&own);
-            *slowest = slowest.max(row.slowest_seconds);
+            let usage = self.clients.entry((row.address, row.user)).or_default();
+            usage.figures.add(&own);
+            usage.slowest_seconds = usage.slowest_seconds.max(row.slowest_seconds);
         }
     }
 
@@ -126,14 +139,19 @@ impl Top {
     /// The sums of all clients.
     pub fn total(&self) -> Figures {
         let mut total = Figures::default();
-        self.clients.values().for_each(|(figures, _)| total.add(figures));
+        for usage in self.clients.values() {
+            total.add(&usage.figures);
+        }
         total
     }
 
     /// The clients with the largest shares of any column, by their requests.
     pub fn clients(&self, rows_max: usize) -> Vec<Client<'_>> {
-        let mut clients = Vec::from_iter(self.clients.iter().map(|((address, user), (figures, slowest))| {
-            Client { address, user, figures: *figures, slowest_seconds: *slowest }
+        let mut clients = Vec::from_iter(self.clients.iter().map(|((address, user), usage)| Client {
+            address,
+            user,
+            figures: usage.figures,
+            slowest_seconds: usage.slowest_seconds,
         }));
         let total = self.total();
         clients.sort_by(|one, other| other.figures.share_of(&total).total_cmp(&one.figures.share_of(&total)));
@@ -157,18 +175,21 @@ impl Top {
             let mut fields = row.figures.to_json(&[&KEY_COLUMNS, requests].concat());
             fields.insert("address".to_owned(), escape(row.address.as_bytes()).into());
             fields.insert("user".to_owned(), escape(row.user.as_bytes()).into());
-            let slowest = (f64::from(row.slowest_seconds) * 1e6).round() / 1e6;
-            fields.extend(self.prefix.is_empty().then(|| ("slowest_seconds".to_owned(), slowest.into())));
+            if self.prefix.is_empty() {
+                let slowest = (f64::from(row.slowest_seconds) * 1e6).round() / 1e6;
+                fields.insert("slowest_seconds".to_owned(), slowest.into());
+            }
             fields
         };
         let missing =
             self.missing.iter().map(|(member, reason)| json!({ "member": member, "reason": reason }));
+        let rates = self.rates.iter().map(|rate| (f64::from(*rate) * 10.0).round() / 10.0);
         json!({
             "schema": "synod.top/1",
             "seconds": self.seconds.round(),
             "prefixes": Vec::from_iter(self.prefixes(rows_max).into_iter().map(prefix)),
             "clients": Vec::from_iter(self.clients(rows_max).into_iter().map(client)),
-            "requests_per_second": Vec::from_iter(self.rates.iter().map(|it| (f64::from(*it) * 10.0).round() / 10.0)),
+            "requests_per_second": Vec::from_iter(rates),
             "sizes_age_seconds": self.has_sizes().then_some(self.sizes_age.round()),
             "missing": Vec::from_iter(missing),
         })

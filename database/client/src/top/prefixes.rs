@@ -41,16 +41,21 @@ fn below(length: usize, keys: &[(Bytes, Figures)], whole: &Figures, depth: usize
         separator.map_or(key.len(), |at| length + at + 1)
     };
     let groups = keys.chunk_by(|(one, _), (other, _)| one[..next_length(one)] == other[..next_length(other)]);
-    let mut groups = Vec::from_iter(groups.filter(|it| it[0].0.len() > length).map(|it| (sum(it), it)));
+    let groups = groups.filter(|group| first_key(group).len() > length);
+    let mut groups = Vec::from_iter(groups.map(|group| (sum(group), group)));
     groups.retain(|(figures, _)| figures.share_of(whole) >= SHARE_MIN);
     groups.sort_by(|(one, _), (other, _)| other.share_of(whole).total_cmp(&one.share_of(whole)));
+
     let mut rows = Vec::new();
     for (figures, group) in groups {
-        let prefix = group[0].0.slice(..next_length(&group[0].0));
+        let key = first_key(group);
+        let prefix = key.slice(..next_length(key));
         let mut deeper = below(prefix.len(), group, whole, depth + 1);
         // A row that only repeats the next one says nothing.
         if deeper.first().is_some_and(|next| figures.without(&next.figures).share_of(whole) < SHARE_MIN) {
-            deeper.iter_mut().for_each(|row| row.depth -= 1);
+            for row in &mut deeper {
+                row.depth -= 1;
+            }
         } else {
             rows.push(Prefix { prefix, depth, figures });
         }
@@ -59,9 +64,16 @@ fn below(length: usize, keys: &[(Bytes, Figures)], whole: &Figures, depth: usize
     rows
 }
 
+fn first_key(group: &[(Bytes, Figures)]) -> &Bytes {
+    let (key, _) = &group[0];
+    key
+}
+
 fn sum(keys: &[(Bytes, Figures)]) -> Figures {
     let mut sum = Figures::default();
-    keys.iter().for_each(|(_, figures)| sum.add(figures));
+    for (_, figures) in keys {
+        sum.add(figures);
+    }
     sum
 }
 
