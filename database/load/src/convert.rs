@@ -82,9 +82,11 @@ impl Call {
     {
         let mut grpc = Grpc::new(transport).max_decoding_message_size(usize::MAX);
         grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
-        let (mut message, path) = (Vec::new(), PathAndQuery::from_static(self.rpc_method().path()));
+        let mut message = Vec::new();
+        let path = PathAndQuery::from_static(self.rpc_method().path());
         self.encode(&mut message);
-        Ok(grpc.unary(tonic::Request::new(message.into()), path, Encoded).await?.into_inner())
+        let response = grpc.unary(tonic::Request::new(message.into()), path, Encoded).await?;
+        Ok(response.into_inner())
     }
 }
 
@@ -114,7 +116,8 @@ fn operation(request: &Request) -> RequestUnion {
             RequestUnion::RequestRange(wire::RangeRequest { limit: signed(limit), count_only, ..range(span) })
         }
         Request::Put { ref key, ref value, lease, return_previous: prev_kv } => {
-            let (key, value) = (Bytes::copy_from_slice(key), value::to_wire(value));
+            let key = Bytes::copy_from_slice(key);
+            let value = value::to_wire(value);
             RequestUnion::RequestPut(wire::PutRequest { key, value, lease, prev_kv, ..Default::default() })
         }
         Request::Delete { ref span, return_previous: prev_kv } => {
@@ -181,7 +184,9 @@ fn reply(response: ResponseUnion) -> Result<(Option<wire::ResponseHeader>, Reply
         }
         ResponseUnion::ResponseTxn(wire::TxnResponse { header, succeeded, responses }) => {
             let part = |part: wire::ResponseOp| {
-                Ok(reply(part.response.ok_or("a part of the response is empty")?)?.1)
+                let response = part.response.ok_or("a part of the response is empty")?;
+                let (_header, reply) = reply(response)?;
+                Ok(reply)
             };
             let replies = responses.into_iter().map(part).collect::<Result<_, String>>()?;
             (header, Reply::Txn { succeeded, replies })

@@ -13,9 +13,9 @@ use crate::value;
 /// Numbered keys with a common prefix.
 #[derive(Clone, Debug)]
 pub struct Keys {
-    /// The prefix of all keys.
+    /// Each key is this text, followed by its number in ten digits.
     pub prefix: String,
-    /// The number of keys.
+    /// Random requests choose among the numbers below this.
     pub count: u64,
     /// The number of consecutive keys in a range.
     pub per_range: u64,
@@ -72,7 +72,8 @@ impl Generator {
 
     /// A request of any kind for the key with this number, or for it and its neighbours.
     pub fn request(&mut self, number: u64, reads_percent: u64) -> Request {
-        let (key, per_range) = (self.keys.key(number), self.keys.per_range);
+        let key = self.keys.key(number);
+        let per_range = self.keys.per_range;
         let span = self.keys.span(number - number % per_range, per_range);
         if self.rng.percent(reads_percent) {
             return match self.rng.below(100) {
@@ -82,7 +83,9 @@ impl Generator {
                 _ => Request::Range { span, limit: 0, count_only: true },
             };
         }
-        let (value, return_previous) = (self.new_value(), self.rng.percent(40));
+
+        let value = self.new_value();
+        let return_previous = self.rng.percent(40);
         match self.rng.below(100) {
             0..37 => Request::Put {
                 key: key.as_bytes().into(),
@@ -130,13 +133,16 @@ impl Generator {
 
     fn learn_part(&mut self, request: &Request, reply: &Reply, revision: u64) {
         match (request, reply) {
-            (Request::Put { key, .. }, _) => _ = self.seen.insert(key.clone(), revision),
+            (Request::Put { key, .. }, _) => {
+                self.seen.insert(key.clone(), revision);
+            }
             (Request::Range { span, count_only: false, .. }, Reply::Range { pairs, .. }) => {
                 self.seen.remove(&span.from);
                 self.seen.extend(pairs.iter().map(|pair| (pair.key.clone(), pair.mod_revision)));
             }
             (Request::Txn { success, failure, .. }, Reply::Txn { succeeded, replies }) => {
-                for (request, reply) in if *succeeded { success } else { failure }.iter().zip(replies) {
+                let executed = if *succeeded { success } else { failure };
+                for (request, reply) in executed.iter().zip(replies) {
                     self.learn_part(request, reply, revision);
                 }
             }

@@ -56,16 +56,15 @@ impl History {
                 (function, None, value)
             }
         };
-        // All keys have the same prefix, so the number after it identifies a key.
-        let number = |key: &[u8]| str::from_utf8(key).ok()?.rsplit('/').next()?.parse().ok();
-        let key = key.map(|key| number(key).map_or_else(|| text(key), Datum::Integer));
+        let key = key.map(|key| key_number(key).map_or_else(|| text(key), Datum::Integer));
         self.events.push(Event { at: self.now(), client, kind: Kind::Invoke, function, key, value });
     }
 
     /// Records an answer. A write without one may or may not have been executed.
     pub(crate) fn complete(&mut self, client: u64, request: &Request, answer: Option<&Answer>) {
         let (kind, value) = match answer {
-            None => (if request.may_change() { Kind::Info } else { Kind::Fail }, Datum::Nil),
+            None if request.may_change() => (Kind::Info, Datum::Nil),
+            None => (Kind::Fail, Datum::Nil),
             Some(answer) if self.initial_revision.is_some() => (Kind::Ok, etcd_answer(answer)),
             Some(Answer { reply: Reply::Range { pairs, .. }, .. }) => {
                 (Kind::Ok, pairs.first().map_or(Datum::Nil, |pair| text(&pair.value)))
@@ -86,6 +85,7 @@ impl History {
         let mut events: Vec<Event> = clones.into_iter().flat_map(|history| history.events).collect();
         // At equal times invocations come first, so that the operations are concurrent.
         events.sort_by_key(|event| (event.at, event.kind != Kind::Invoke));
+
         let initial = |revision| Datum::map([("revision", Datum::Integer(signed(revision)))]);
         let header = Header {
             object: Some(if self.initial_revision.is_some() { Object::Etcd } else { Object::KeyValue }),
@@ -106,6 +106,13 @@ impl History {
         writer.finish()?;
         Ok(events.iter().filter(|event| event.kind == Kind::Invoke).count())
     }
+}
+
+/// All keys have the same prefix, so the number after it identifies a key.
+fn key_number(key: &[u8]) -> Option<i64> {
+    let key = str::from_utf8(key).ok()?;
+    let digits = key.rsplit('/').next()?;
+    digits.parse().ok()
 }
 
 fn text(bytes: &[u8]) -> Datum {

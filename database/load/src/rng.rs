@@ -5,6 +5,9 @@ use std::time::Duration;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
+/// 2^64 divided by the golden ratio. It spreads the name of a stream over all bits.
+const NAME_SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// A source of random choices.
 #[derive(Clone, Debug)]
 pub struct Rng(Xoshiro256PlusPlus);
@@ -12,7 +15,7 @@ pub struct Rng(Xoshiro256PlusPlus);
 impl Rng {
     /// The random choices of one stream of a seed. Different streams are independent.
     pub fn new(seed: u64, name: u64) -> Self {
-        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ name.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
+        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ name.wrapping_mul(NAME_SPREAD)))
     }
 
     /// A number below `bound`, which must not be 0.

@@ -20,7 +20,7 @@ pub struct Values {
 }
 
 impl Values {
-    /// The same value each time.
+    /// A supply that gives this one value each time.
     pub(crate) fn same(value: Bytes) -> Values {
         Values { value_bytes: value.len(), pool: value, given_bytes: Arc::default() }
     }
@@ -32,7 +32,7 @@ impl Values {
         Values { pool, value_bytes, given_bytes: Arc::default() }
     }
 
-    /// The next value.
+    /// The next value, which shares its memory with the supply.
     pub fn take(&self) -> Bytes {
         let starts = self.pool.len() - self.value_bytes + 1;
         let start = self.given_bytes.fetch_add(self.value_bytes, Ordering::Relaxed) % starts;

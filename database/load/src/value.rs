@@ -13,6 +13,8 @@ use synod_check::specification::key_value::Blob;
 const MARK: char = '~';
 /// The padding repeats after this many bytes.
 const BLOCK_BYTES: usize = 4 << 10;
+/// The prime of the FNV hash, by which a text becomes the seed of its padding.
+const FNV_PRIME: u64 = 0x100_0000_01b3;
 /// How much of a corrupted value is shown.
 const SHOWN_BYTES_MAX: usize = 48;
 
@@ -27,7 +29,7 @@ pub fn to_wire(value: &[u8]) -> Bytes {
     let Some(bytes) = size(value) else { return Bytes::copy_from_slice(value) };
     let mut out = value.to_vec();
     out.push(b'\n');
-    let seed = value.iter().fold(0_u64, |seed, byte| seed.wrapping_mul(0x100_0000_01b3) ^ u64::from(*byte));
+    let seed = value.iter().fold(0_u64, |seed, byte| seed.wrapping_mul(FNV_PRIME) ^ u64::from(*byte));
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let block: Vec<u8> =
         (0..BLOCK_BYTES.min(bytes).div_ceil(8)).flat_map(|_| random.next_u64().to_le_bytes()).collect();

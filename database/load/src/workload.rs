@@ -51,9 +51,9 @@ pub enum Distribution {
 /// The settings that all clients of a benchmark share.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// The kind of requests.
+    /// What [`Client::next_call`] returns.
     pub workload: Workload,
-    /// The keys.
+    /// All clients choose among these keys.
     pub keys: Keys,
     /// How a key is chosen.
     pub distribution: Distribution,
@@ -62,7 +62,7 @@ pub struct Load {
     /// The value of unrecorded puts, unless a client has [others](Client::with_values). Recorded
     /// values are unique, and have the same size.
     pub value: Bytes,
-    /// The number of clients.
+    /// The clients have the numbers below this.
     pub clients: u64,
     /// An empty history, if the clients record one.
     pub history: Option<History>,
@@ -75,11 +75,13 @@ pub struct Client {
     number: u64,
     generator: Generator,
     values: Values,
+    /// The position in a sequential order of keys. It advances by the number of clients.
     turn: u64,
     /// The request in flight, if its answer matters.
     pending: Option<Request>,
     /// Whether the request in flight grants a lease.
     is_granting: bool,
+    /// The lease that was granted last, until the next request revokes it.
     lease: Option<i64>,
 }
 
@@ -110,6 +112,7 @@ impl Client {
         let is_get = matches!(workload, Workload::Get | Workload::GetSerializable)
             || workload == Workload::Mixed && generator.rng.percent(reads_percent);
         let serializable = workload == Workload::GetSerializable;
+
         let request = match workload {
             Workload::Lease => return self.lease(),
             Workload::List => return Call::Range(convert::range(&keys.span(number, keys.per_range))),
@@ -134,7 +137,10 @@ impl Client {
             }
             _ => return Call::put(keys.key(number), self.values.take()),
         };
-        self.load.history.iter_mut().for_each(|history| history.invoke(self.number, &request));
+
+        if let Some(history) = &mut self.load.history {
+            history.invoke(self.number, &request);
+        }
         match Call::of(self.pending.insert(request)) {
             Call::Range(range) => Call::Range(RangeRequest { serializable, ..range }),
             call => call,
@@ -143,16 +149,25 @@ impl Client {
 
     /// Handles the response, or `None` if the request failed. Fails if the response is malformed.
     pub fn complete(&mut self, response: Option<Bytes>) -> Result<(), String> {
-        if std::mem::take(&mut self.is_granting) {
-            self.lease =
-                response.map(convert::decode::<LeaseGrantResponse>).transpose()?.map(|lease| lease.id);
+        if self.is_granting {
+            self.is_granting = false;
+            let granted = response.map(convert::decode::<LeaseGrantResponse>).transpose()?;
+            self.lease = granted.map(|lease| lease.id);
             return Ok(());
         }
+
         let Some(request) = self.pending.take() else { return Ok(()) };
         let parsed = response.map(|message| convert::answer(&request, message)).transpose();
-        let answer = parsed.as_ref().ok().and_then(Option::as_ref).map(|(answer, _)| answer);
-        self.load.history.iter_mut().for_each(|history| history.complete(self.number, &request, answer));
-        answer.inspect(|answer| self.generator.learn(&request, answer));
+        let answer = match &parsed {
+            Ok(Some((answer, _term))) => Some(answer),
+            Ok(None) | Err(_) => None,
+        };
+        if let Some(history) = &mut self.load.history {
+            history.complete(self.number, &request, answer);
+        }
+        if let Some(answer) = answer {
+            self.generator.learn(&request, answer);
+        }
         parsed.map(drop)
     }
 
