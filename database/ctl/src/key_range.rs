@@ -45,13 +45,14 @@ fn unescape(text: &OsStr) -> Result<OsString, Failure> {
     let mut bytes = Vec::new();
     while let Some(byte) = rest.next() {
         let meant = if byte == b'\\' { take_escape(&mut rest) } else { Some(byte) };
-        bytes.push(meant.ok_or_else(|| {
-            Failure::usage(format!(
+        let Some(meant) = meant else {
+            return Err(Failure::usage(format!(
                 "--escaped: expected x and two hexadecimal digits, t, r, n, a quote or a backslash after each \
                  backslash in {}. Put the key in single quotes",
                 text.display()
-            ))
-        })?);
+            )));
+        };
+        bytes.push(meant);
     }
     Ok(OsString::from_vec(bytes))
 }
@@ -61,7 +62,9 @@ fn take_escape(rest: &mut impl Iterator<Item = u8>) -> Option<u8> {
     match rest.next()? {
         b'x' => {
             let mut digit = || char::from(rest.next()?).to_digit(16);
-            u8::try_from(digit()? * 16 + digit()?).ok()
+            let high = digit()?;
+            let low = digit()?;
+            u8::try_from(high * 16 + low).ok()
         }
         b't' => Some(b'\t'),
         b'r' => Some(b'\r'),

@@ -178,17 +178,18 @@ impl GlobalOptions {
 
     fn user(&self) -> Result<Option<client::User>, Failure> {
         // The variable is a switch too.
-        if let Some(service) =
-            self.kerberos.as_deref().filter(|it| !it.is_empty() && parse_bool(it) != Some(false))
+        if let Some(service) = self.kerberos.as_deref()
+            && !service.is_empty()
+            && parse_bool(service) != Some(false)
         {
             if self.has_user() || self.auth_jwt_token.is_some() {
                 return Err(Failure::usage(
                     "--kerberos cannot be set with --user or --auth-jwt-token, choose one",
                 ));
             }
-            return Ok(Some(client::User::with_tickets(
-                parse_bool(service).is_none().then(|| service.to_owned()),
-            )));
+            let is_switch = parse_bool(service).is_some();
+            let principal = if is_switch { None } else { Some(service.to_owned()) };
+            return Ok(Some(client::User::with_tickets(principal)));
         }
         match self.auth_jwt_token.as_deref().map(str::trim).filter(|token| !token.is_empty()) {
             None => password::user(self.user.as_deref(), self.password.as_deref(), "Password: "),
@@ -207,8 +208,9 @@ impl GlobalOptions {
     /// Where to look for the endpoints, if a domain is given. The default of `--insecure-discovery`
     /// depends on the command.
     pub fn discovery(&self, is_insecure_by_default: bool) -> Option<Discovery<'_>> {
+        let domain = self.discovery_srv.as_deref().filter(|domain| !domain.is_empty())?;
         Some(Discovery {
-            domain: self.discovery_srv.as_deref().filter(|domain| !domain.is_empty())?,
+            domain,
             name: self.discovery_srv_name.as_deref().unwrap_or_default(),
             is_insecure: self.insecure_discovery.unwrap_or(is_insecure_by_default),
         })

@@ -61,7 +61,10 @@ impl<'c> Line<'c> {
 
     /// The word that stands where a command is expected.
     pub fn unknown_command(&self) -> Option<&OsStr> {
-        self.rest.first().map(OsString::as_os_str).filter(|_| self.path.len() == 1)
+        if self.path.len() > 1 {
+            return None;
+        }
+        self.rest.first().map(OsString::as_os_str)
     }
 
     /// Requests the help if the line ends with a group of commands.
@@ -90,7 +93,9 @@ impl<'c> Line<'c> {
             return Vec::new();
         }
         let positions = self.command().get_positionals().count();
-        let kept = positions + usize::from(end.is_some_and(|end| end <= positions));
+        // The word `--` takes no position.
+        let has_end_among_kept = end.is_some_and(|end| end <= positions);
+        let kept = if has_end_among_kept { positions + 1 } else { positions };
         self.rest.split_off(kept.min(self.rest.len()))
     }
 
@@ -124,7 +129,9 @@ impl<'c> Line<'c> {
                     }
                 };
                 others.push(word);
-                others.extend(words.next_if(|_| has_value));
+                if has_value && let Some(value) = words.next() {
+                    others.push(value);
+                }
                 continue;
             }
             match self.subcommand(&word, rules) {
@@ -147,17 +154,24 @@ impl<'c> Line<'c> {
     /// The command with this name, or the only one whose name begins with it.
     fn subcommand(&self, word: &OsStr, rules: Rules<'_>) -> Option<&'c Command> {
         let parent = self.command();
-        parent.find_subcommand(word).or_else(|| {
-            // `synod check d` is about a file.
-            let may_be_argument = parent.get_positionals().next().is_some() && !rules.finds_flags_everywhere;
-            let word = word.to_str().filter(|word| !word.is_empty() && !may_be_argument)?;
-            let mut fitting = parent.get_subcommands().filter(|command| {
-                let mut names = command.get_all_aliases().chain([command.get_name()]);
-                names.any(|name| name.starts_with(word))
-                    && (self.path.len() > 1 || (rules.is_abbreviable)(command.get_name()))
-            });
-            fitting.next().filter(|_| fitting.next().is_none())
-        })
+        if let Some(command) = parent.find_subcommand(word) {
+            return Some(command);
+        }
+        // `synod check d` is about a file.
+        let may_be_argument = parent.get_positionals().next().is_some() && !rules.finds_flags_everywhere;
+        if word.is_empty() || may_be_argument {
+            return None;
+        }
+
+        let word = word.to_str()?;
+        let mut fitting = parent.get_subcommands().filter(|command| {
+            let mut names = command.get_all_aliases().chain([command.get_name()]);
+            names.any(|name| name.starts_with(word))
+                && (self.path.len() > 1 || (rules.is_abbreviable)(command.get_name()))
+        });
+        let first = fitting.next()?;
+        let is_unique = fitting.next().is_none();
+        is_unique.then_some(first)
     }
 
     fn take_flags(&mut self, words: Vec<OsString>, rules: Rules<'_>) {
@@ -184,7 +198,9 @@ impl<'c> Line<'c> {
                 },
                 Some((argument, value)) => self.set(argument, value),
                 None => {
-                    arguments += usize::from(!is_flag(&word));
+                    if !is_flag(&word) {
+                        arguments += 1;
+                    }
                     self.rest.push(word);
                 }
             }
@@ -211,7 +227,8 @@ impl<'c> Line<'c> {
             [b'-', b'-', flag @ ..] => {
                 let mut parts = flag.splitn(2, |byte| *byte == b'=');
                 let name = parts.next()?;
-                (known.find(|argument| argument.get_long().map(str::as_bytes) == Some(name))?, parts.next())
+                let argument = known.find(|argument| argument.get_long().map(str::as_bytes) == Some(name))?;
+                (argument, parts.next())
             }
             [b'-', letter, after @ ..] => {
                 let argument = known.find(|argument| argument.get_short() == Some(char::from(*letter)))?;

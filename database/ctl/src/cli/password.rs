@@ -21,13 +21,16 @@ pub fn user(user: Option<&str>, password: Option<&str>, prompt: &str) -> Result<
 /// Prompts for a password at the terminal. Without one it is the next line of standard input.
 pub fn ask(prompt: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
-        return Some(read_line()?).filter(|password| !password.is_empty()).ok_or_else(|| {
-            Failure::usage(
+        let password = read_line()?;
+        if password.is_empty() {
+            return Err(Failure::usage(
                 "cannot prompt for the password without a terminal: pass it as NAME:PASSWORD, in its \
                  flag or variable, or as a line of standard input",
-            )
-        });
+            ));
+        }
+        return Ok(password);
     }
+
     let failed = |error: io::Error| Failure::internal(format!("the password cannot be read: {error}"));
     eprint!("{prompt}");
     io::stderr().flush().map_err(failed)?;

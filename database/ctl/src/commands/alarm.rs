@@ -46,7 +46,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             Action::Disarm => {
                 let mut ended = AlarmResponse::default();
                 for alarm in raised.alarms {
-                    ended.alarms.extend(ask(&client, AlarmAction::Deactivate, alarm).await?.alarms);
+                    let answer = ask(&client, AlarmAction::Deactivate, alarm).await?;
+                    ended.alarms.extend(answer.alarms);
                 }
                 Ok(ended)
             }

@@ -49,7 +49,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         }
         Command::Status => {
             context.printer_without_table()?;
-            printer.print(&block_on(call!(client, Allowed, auth.auth_status(AuthStatusRequest {})))?)?;
+            let answer = block_on(call!(client, Allowed, auth.auth_status(AuthStatusRequest {})))?;
+            printer.print(&answer)?;
         }
     }
     Ok(Exit::Fine)

@@ -91,7 +91,8 @@ pub struct After {
 
 /// Writes test keys, deletes them again, and prints what it has measured.
 pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
-    let (client, options) = (context.client()?, context.client_options()?);
+    let client = context.client()?;
+    let options = context.client_options()?;
     match check {
         ClusterCheck::Perf { load, prefix, after } => {
             let (rate, clients) = match load {
@@ -143,9 +144,15 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
 
 /// Puts of 1 KiB.
 fn writes(prefix: &str, count: u64, clients: u64) -> Load {
-    let (keys, value) = (Keys { prefix: prefix.to_owned(), count, per_range: 1 }, vec![b'v'; 1_024].into());
-    let (workload, distribution) = (Workload::Put, Distribution::Even);
-    Load { workload, keys, distribution, reads_percent: 0, value, clients, history: None }
+    Load {
+        workload: Workload::Put,
+        keys: Keys { prefix: prefix.to_owned(), count, per_range: 1 },
+        distribution: Distribution::Even,
+        reads_percent: 0,
+        value: vec![b'v'; 1_024].into(),
+        clients,
+        history: None,
+    }
 }
 
 fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Result<Exit, Failure> {
@@ -156,32 +163,35 @@ fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Re
         let error = measured.first_error.as_deref().unwrap_or("unknown");
         printer.line(format_args!("FAIL: ERROR({error}) -> {}", measured.errors))?;
     }
+
     let rate = measured.rate();
     let writes = rate.ceil();
     let slowest_seconds = measured.latency.max() as f64 / 1e6;
     let deviation_seconds = measured.latency.stdev() / 1e6;
-    let verdicts = [
-        (
-            rate / requested > THROUGHPUT_PART_MIN,
-            format!("Throughput is {writes} writes/s"),
-            format!("Throughput too low: {writes} writes/s"),
-        ),
-        (
-            slowest_seconds <= SLOWEST_SECONDS_MAX,
-            format!("Slowest request took {slowest_seconds:.6}s"),
-            format!("Slowest request took too long: {slowest_seconds:.6}s"),
-        ),
-        (
-            deviation_seconds <= DEVIATION_SECONDS_MAX,
-            format!("Stddev is {deviation_seconds:.6}s"),
-            format!("Stddev too high: {deviation_seconds:.6}s"),
-        ),
-    ];
-    for (is_kept, kept, broken) in verdicts {
-        passed &= is_kept;
-        let (verdict, text) = if is_kept { ("PASS", kept) } else { ("FAIL", broken) };
-        printer.line(format_args!("{verdict}: {text}"))?;
-    }
+    let mut judge = |is_kept: bool, if_kept: String, if_broken: String| {
+        if is_kept {
+            printer.line(format_args!("PASS: {if_kept}"))
+        } else {
+            passed = false;
+            printer.line(format_args!("FAIL: {if_broken}"))
+        }
+    };
+    judge(
+        rate / requested > THROUGHPUT_PART_MIN,
+        format!("Throughput is {writes} writes/s"),
+        format!("Throughput too low: {writes} writes/s"),
+    )?;
+    judge(
+        slowest_seconds <= SLOWEST_SECONDS_MAX,
+        format!("Slowest request took {slowest_seconds:.6}s"),
+        format!("Slowest request took too long: {slowest_seconds:.6}s"),
+    )?;
+    judge(
+        deviation_seconds <= DEVIATION_SECONDS_MAX,
+        format!("Stddev is {deviation_seconds:.6}s"),
+        format!("Stddev too high: {deviation_seconds:.6}s"),
+    )?;
+
     printer.line(if passed { "PASS" } else { "FAIL" })?;
     Ok(if passed { Exit::Fine } else { Exit::Bad })
 }
@@ -191,7 +201,8 @@ async fn demand_no_keys(client: &Client, prefix: &str) -> Result<(), Failure> {
     let range = KeyRange::from_arguments(prefix, None, true, false)?;
     let request =
         RangeRequest { key: range.start, range_end: range.end, limit: 1, ..RangeRequest::default() };
-    if call!(client, Allowed, kv.range(request)).await?.kvs.is_empty() {
+    let found = call!(client, Allowed, kv.range(request)).await?;
+    if found.kvs.is_empty() {
         return Ok(());
     }
     Err(Failure::usage(format!(

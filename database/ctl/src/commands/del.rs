@@ -34,7 +34,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let request = arguments.request()?;
     let printer = context.printer_without_table()?;
     let client = context.client()?;
-    printer.finish(&block_on(call!(client, Forbidden, kv.delete_range(request)))?)
+    let answer = block_on(call!(client, Forbidden, kv.delete_range(request)))?;
+    printer.finish(&answer)
 }
 
 impl Arguments {

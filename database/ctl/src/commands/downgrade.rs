@@ -38,7 +38,8 @@ pub fn run(context: &Context, command: Command) -> Result<Exit, Failure> {
         Command::Enable { target_version } => ("enable", DowngradeAction::Enable, target_version),
         Command::Cancel => ("cancel", DowngradeAction::Cancel, String::new()),
     };
-    let (printer, client) = (context.printer_without_table()?, context.client()?);
+    let printer = context.printer_without_table()?;
+    let client = context.client()?;
     let request = DowngradeRequest { action: action.into(), version };
     let answer = block_on(call!(client, Forbidden, maintenance.downgrade(request)))?;
     printer.finish(&Downgraded { step, answer })

@@ -7,7 +7,7 @@ use synod_api::etcdserverpb::{RangeRequest, RangeResponse};
 use synod_api::v3electionpb::election_client::ElectionClient;
 use synod_api::v3electionpb::{CampaignRequest, LeaderRequest, LeaderResponse};
 use synod_cli_support::{Exit, Failure, Signals};
-use synod_client::{Client, Repeat, call, failure_of, is_lost_connection};
+use synod_client::{Channel, Client, Repeat, call, failure_of, is_lost_connection};
 
 use super::session::{DEFAULT_TTL_SECONDS, Session, interrupted};
 use super::{Context, block_on};
@@ -86,7 +86,8 @@ async fn lead(
     let won = client.call_endlessly(Repeat::Allowed, send).await?;
     let key = won.leader.map(|leader| leader.key).unwrap_or_default();
     let request = RangeRequest { key, ..RangeRequest::default() };
-    context.printer().print(&call!(client, Allowed, kv.range(request)).await?)
+    let answer = call!(client, Allowed, kv.range(request)).await?;
+    context.printer().print(&answer)
 }
 
 /// Prints each leader, and each change of its value.
@@ -96,26 +97,34 @@ async fn observe(context: &Context, client: &Client, name: &str) -> Result<Exit,
     let mut shown = 0;
     loop {
         let (connected, channel) = client.connect(endpoint).await?;
-        let mut stub = ElectionClient::new(channel);
-        let mut show = async || {
-            let mut leaders = stub.observe(request.clone()).await?.into_inner();
-            while let Some(LeaderResponse { header, kv: Some(kv) }) = leaders.message().await? {
-                // Another endpoint begins with the present leader again.
-                if kv.mod_revision > shown {
-                    shown = kv.mod_revision;
-                    let leader = RangeResponse { header, kvs: vec![kv], ..RangeResponse::default() };
-                    if let Err(failure) = context.printer().print(&leader) {
-                        return Ok(Err(failure));
-                    }
-                }
-            }
-            Ok::<_, tonic::Status>(Err(Failure::refused("elect: observer lost")))
-        };
-        match show().await {
+        match show_leaders(context, channel, request.clone(), &mut shown).await {
             Err(status) if is_lost_connection(&status) => endpoint = connected + 1,
             Err(status) => return Err(failure_of(&status)),
-            Ok(ended) => return ended,
+            Ok(failure) => return Err(failure),
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Prints the leaders of one connection that are newer than the revision `shown`. Returns the
+/// failure that ends the command, unless the call itself fails.
+async fn show_leaders(
+    context: &Context,
+    channel: Channel,
+    request: LeaderRequest,
+    shown: &mut i64,
+) -> Result<Failure, tonic::Status> {
+    let mut stub = ElectionClient::new(channel);
+    let mut leaders = stub.observe(request).await?.into_inner();
+    while let Some(LeaderResponse { header, kv: Some(kv) }) = leaders.message().await? {
+        // Another endpoint begins with the present leader again.
+        if kv.mod_revision > *shown {
+            *shown = kv.mod_revision;
+            let leader = RangeResponse { header, kvs: vec![kv], ..RangeResponse::default() };
+            if let Err(failure) = context.printer().print(&leader) {
+                return Ok(failure);
+            }
+        }
+    }
+    Ok(Failure::refused("elect: observer lost"))
 }

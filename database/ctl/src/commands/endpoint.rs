@@ -59,7 +59,10 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         match arguments.action {
             Action::Status => status(context, &client).await,
             Action::Health => health(context, &client).await,
-            Action::Hashkv { rev } => hash(context, &client, rev.revision(&client).await?).await,
+            Action::Hashkv { rev } => {
+                let revision = rev.revision(&client).await?;
+                hash(context, &client, revision).await
+            }
         }
     })
 }
@@ -95,8 +98,9 @@ async fn health(context: &Context, client: &Client) -> Result<Exit, Failure> {
     let answers = EndpointHealths(answers.collect());
     let mut printer = context.printer();
     printer.print(&answers)?;
+
     let mut result = Ok(Exit::Fine);
-    for EndpointHealth { endpoint, error, .. } in answers.0.iter().filter(|answer| !answer.error.is_empty()) {
+    for EndpointHealth { endpoint, error, .. } in answers.0.iter().filter(|answer| !answer.is_healthy()) {
         if printer.format == Format::Simple {
             note!("{endpoint} is unhealthy: failed to commit proposal: {error}");
         }
@@ -148,14 +152,17 @@ impl Missing {
 
     /// Reports the failures among the results, and returns the rest.
     fn keep_answers<T>(&mut self, action: &str, all: Vec<(String, Result<T, Failure>)>) -> Vec<(String, T)> {
-        let keep = |(endpoint, result): (String, Result<T, Failure>)| {
-            let answer = result.map_err(|failure| self.note(action, &endpoint, failure)).ok()?;
-            Some((endpoint, answer))
-        };
-        all.into_iter().filter_map(keep).collect()
+        let mut answers = Vec::new();
+        for (endpoint, result) in all {
+            match result {
+                Ok(answer) => answers.push((endpoint, answer)),
+                Err(failure) => self.note(action, &endpoint, failure),
+            }
+        }
+        answers
     }
 
-    /// The exit code of the command.
+    /// The exit code: whether all, some or none of the client's endpoints have answered.
     pub fn exit(&self, client: &Client) -> Exit {
         match self.0 {
             0 => Exit::Fine,

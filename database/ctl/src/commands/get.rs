@@ -122,12 +122,15 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         return Err(Failure::usage("print-value-only is only for `--write-out=simple`"));
     }
     printer.style.values_only = arguments.print_value_only;
+
     let client = context.client()?;
     let request = arguments.request(&|moment, is_first| look_up(&client, moment, is_first))?;
     if arguments.stream {
-        return printer.finish(&block_on(read_stream(&client, &request))?);
+        let answer = block_on(read_stream(&client, &request))?;
+        return printer.finish(&answer);
     }
-    printer.finish(&block_on(call!(client, Allowed, kv.range(request)))?)
+    let answer = block_on(call!(client, Allowed, kv.range(request)))?;
+    printer.finish(&answer)
 }
 
 /// Joins the messages of a stream. Only the last one has the header and the count.
@@ -160,8 +163,10 @@ pub fn look_up(client: &Client, moment: Moment, is_first: bool) -> Result<i64, F
 impl Arguments {
     /// The request for these arguments.
     pub fn request(&self, at: LookUp<'_>) -> Result<RangeRequest, Failure> {
-        let at =
-            |moment, is_first| if let Moment::Revision(it) = moment { Ok(it) } else { at(moment, is_first) };
+        let at = |moment, is_first| match moment {
+            Moment::Revision(revision) => Ok(revision),
+            Moment::Time(_) => at(moment, is_first),
+        };
         let range = self.keys.range()?;
         let (order, target) = self.sorting();
         Ok(RangeRequest {

@@ -110,7 +110,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             printer.print(&TimeToLive { answer, with_keys })?;
         }
         Action::List => {
-            printer.print(&block_on(call!(client, Allowed, lease.lease_leases(LeaseLeasesRequest {})))?)?;
+            let answer = block_on(call!(client, Allowed, lease.lease_leases(LeaseLeasesRequest {})))?;
+            printer.print(&answer)?;
         }
     }
     Ok(Exit::Fine)
@@ -141,6 +142,7 @@ pub(crate) async fn keep_alive(
                 continue;
             }
         };
+
         match answer.ttl {
             ..=0 if once => return Err(Failure::refused("etcdserver: requested lease not found")),
             ..=0 => return Ok(()),
@@ -149,8 +151,10 @@ pub(crate) async fn keep_alive(
         if once {
             return Ok(());
         }
+
         let life = Duration::from_secs(answer.ttl.unsigned_abs());
-        (failures, lives_until) = (0, Instant::now() + life.min(LIFE_MAX));
+        failures = 0;
+        lives_until = Instant::now() + life.min(LIFE_MAX);
         tokio::time::sleep((life / RENEWALS_PER_LIFE).max(RENEWAL_INTERVAL_MIN)).await;
     }
 }
@@ -159,7 +163,12 @@ pub(crate) async fn keep_alive(
 struct Renewals {
     endpoint: usize,
     /// Opened by the first renewal.
-    stream: Option<(mpsc::Sender<LeaseKeepAliveRequest>, tonic::Streaming<LeaseKeepAliveResponse>)>,
+    stream: Option<Stream>,
+}
+
+struct Stream {
+    requests: mpsc::Sender<LeaseKeepAliveRequest>,
+    answers: tonic::Streaming<LeaseKeepAliveResponse>,
 }
 
 impl Renewals {
@@ -178,8 +187,8 @@ impl Renewals {
     async fn send(&mut self, client: &Client, id: i64) -> Result<LeaseKeepAliveResponse, Failure> {
         let ended = || Failure::unreachable("the server ended the stream");
         let request = LeaseKeepAliveRequest { id };
-        if let Some((requests, _)) = &self.stream {
-            requests.send(request).await.map_err(|_| ended())?;
+        if let Some(stream) = &self.stream {
+            stream.requests.send(request).await.map_err(|_| ended())?;
         } else {
             let (endpoint, channel) = client.connect(self.endpoint).await?;
             self.endpoint = endpoint;
@@ -189,11 +198,13 @@ impl Renewals {
             let opening = stub.lease_keep_alive(ReceiverStream::new(queue));
             let answers = client.within_command_timeout(opening).await?;
             let answers = answers.map_err(|status| client::failure_of(&status))?.into_inner();
-            self.stream = Some((requests, answers));
+            self.stream = Some(Stream { requests, answers });
         }
-        let (_, answers) = self.stream.as_mut().expect("it was opened");
-        let answer = client.within_command_timeout(answers.message()).await?;
-        answer.map_err(|status| client::failure_of(&status))?.ok_or_else(ended)
+
+        let stream = self.stream.as_mut().expect("it was opened");
+        let answer = client.within_command_timeout(stream.answers.message()).await?;
+        let answer = answer.map_err(|status| client::failure_of(&status))?;
+        answer.ok_or_else(ended)
     }
 }
 

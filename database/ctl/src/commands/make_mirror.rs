@@ -10,8 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_api::etcdserverpb::request_op::Request;
 use synod_api::etcdserverpb::{
-    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
+    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest, WatchResponse,
 };
+use synod_api::mvccpb::KeyValue;
 use synod_api::mvccpb::event::EventType;
 use synod_cli_support::{Exit, Failure, note};
 use synod_client::moment::Moment;
@@ -85,7 +86,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         ));
     }
     let source = context.client()?;
-    let (user, password) = (arguments.dest_user.as_deref(), arguments.dest_password.as_deref());
+    let user = arguments.dest_user.as_deref();
+    let password = arguments.dest_password.as_deref();
     let destination = Client::new(&client::Options {
         endpoints: vec![arguments.destination.clone()],
         authorities: arguments.dest_cacert.clone(),
@@ -173,28 +175,27 @@ impl Mirror {
             start_revision,
             ..WatchCreateRequest::default()
         });
-        changes
-            .run(&self.source, async |answer| {
-                if answer.compact_revision != 0 {
-                    let text = "etcdserver: mvcc: required revision has been compacted";
-                    return Err(Failure::refused(text));
-                }
-                let mut batch = Batch::default();
-                let mut revision = 0;
-                for event in answer.events {
-                    let kind = event.r#type();
-                    let Some(kv) = event.kv else { continue };
-                    if kv.mod_revision != revision {
-                        self.write(&mut batch).await?;
-                        revision = kv.mod_revision;
-                    }
-                    let key = self.names.at_destination(&kv.key);
-                    self.add(&mut batch, operation(kind, key, kv.value)).await?;
-                }
-                self.write(&mut batch).await
-            })
-            .await?;
+        changes.run(&self.source, async |answer| self.copy_changes(answer).await).await?;
         Err(Failure::refused("the source has ended the watch"))
+    }
+
+    /// Writes the events of a response. No transaction has events of two revisions.
+    async fn copy_changes(&self, answer: WatchResponse) -> Result<(), Failure> {
+        if answer.compact_revision != 0 {
+            return Err(Failure::refused(client::errors::COMPACTED));
+        }
+        let mut batch = Batch::default();
+        let mut revision = 0;
+        for event in answer.events {
+            let kind = event.r#type();
+            let Some(kv) = event.kv else { continue };
+            if kv.mod_revision != revision {
+                self.write(&mut batch).await?;
+                revision = kv.mod_revision;
+            }
+            self.add(&mut batch, kind, kv).await?;
+        }
+        self.write(&mut batch).await
     }
 
     /// Copies all keys as they are at one revision, and returns that.
@@ -217,8 +218,7 @@ impl Mirror {
             key = page.kvs.last().map(|kv| [&kv.key[..], b"\0"].concat().into()).unwrap_or_default();
             let mut batch = Batch::default();
             for kv in page.kvs {
-                let key = self.names.at_destination(&kv.key);
-                self.add(&mut batch, operation(EventType::Put, key, kv.value)).await?;
+                self.add(&mut batch, EventType::Put, kv).await?;
             }
             self.write(&mut batch).await?;
             if !page.more {
@@ -227,11 +227,14 @@ impl Mirror {
         }
     }
 
-    async fn add(&self, batch: &mut Batch, (operation, bytes): (RequestOp, usize)) -> Result<(), Failure> {
+    /// Adds the change of a key of the source. A batch that is full is written first.
+    async fn add(&self, batch: &mut Batch, kind: EventType, kv: KeyValue) -> Result<(), Failure> {
+        let key = self.names.at_destination(&kv.key);
+        let bytes = key.len() + kv.value.len();
         if batch.operations.len() == self.operations_max || batch.bytes + bytes > TXN_BYTES_MAX {
             self.write(batch).await?;
         }
-        batch.operations.push(operation);
+        batch.operations.push(operation(kind, key, kv.value));
         batch.bytes += bytes;
         Ok(())
     }
@@ -258,16 +261,14 @@ struct Batch {
     bytes: usize,
 }
 
-/// The operation that makes a change, and how many bytes it has.
-fn operation(kind: EventType, key: Bytes, value: Bytes) -> (RequestOp, usize) {
-    let bytes = key.len() + value.len();
+fn operation(kind: EventType, key: Bytes, value: Bytes) -> RequestOp {
     let request = match kind {
         EventType::Put => Request::RequestPut(PutRequest { key, value, ..PutRequest::default() }),
         EventType::Delete => {
             Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() })
         }
     };
-    (RequestOp { request: Some(request) }, bytes)
+    RequestOp { request: Some(request) }
 }
 
 #[cfg(test)]

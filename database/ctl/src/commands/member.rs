@@ -135,6 +135,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     if is_question && printer.format == Format::Protobuf {
         return Err(Failure::unsupported_format("protobuf"));
     }
+
     let client = context.client()?;
     macro_rules! change {
         ($method:ident, $request:expr) => {{
@@ -159,7 +160,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             }
         }
         Action::Remove { id, dry_run: true } => {
-            printer.print(&block_on(shard::preview(&context.client_options()?, id))?)?;
+            let preview = block_on(shard::preview(&context.client_options()?, id))?;
+            printer.print(&preview)?;
         }
         Action::Remove { id, dry_run: false } => {
             let answer = block_on(remove(&context.client_options()?, id))?;
@@ -170,7 +172,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             let roll = block_on(Roll::call(&options))?;
             // Only a survey has the zones. It needs root if there are users.
             let ids = if members.has_zone() {
-                members.find(&block_on(Survey::take(&options, Freshness::Any))?)?
+                let survey = block_on(Survey::take(&options, Freshness::Any))?;
+                members.find(&survey)?
             } else {
                 members.find(&roll.survey)?
             };

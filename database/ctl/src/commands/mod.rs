@@ -94,8 +94,11 @@ impl Context {
 
     /// Whether `-w json` is given, for a command that has no other formats.
     pub fn wants_json(&self) -> Result<bool, Failure> {
-        let is_json = self.global.write_out == Format::Json;
-        if is_json { Ok(true) } else { self.require_simple_format().map(|()| false) }
+        if self.global.write_out == Format::Json {
+            return Ok(true);
+        }
+        self.require_simple_format()?;
+        Ok(false)
     }
 
     /// A printer for an answer that has no table. It refuses `-w table` before the request is sent.

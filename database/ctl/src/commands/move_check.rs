@@ -35,29 +35,46 @@ pub enum Verdict {
 
 /// The results of the checks so far.
 #[derive(Debug, Default)]
-pub struct Report(Vec<(Verdict, &'static str, String)>);
+pub struct Report(Vec<Finding>);
+
+#[derive(Debug)]
+struct Finding {
+    verdict: Verdict,
+    topic: &'static str,
+    /// No two findings of a report have one text.
+    text: String,
+}
 
 impl Report {
     /// Adds a result, unless another check has had the same.
     pub fn add(&mut self, verdict: Verdict, topic: &'static str, text: impl Into<String>) {
         let text = text.into();
-        if self.0.iter().all(|(.., other)| *other != text) {
-            self.0.push((verdict, topic, text));
+        if self.0.iter().all(|other| other.text != text) {
+            self.0.push(Finding { verdict, topic, text });
         }
     }
 
     /// Prints all results and a summary, and returns the exit code of the worst.
     pub fn print(&self, context: &Context) -> Result<Exit, Failure> {
         let mut printer = context.printer();
-        for (verdict, topic, text) in &self.0 {
-            let word = ["ok", "unknown", "OBSTACLE"][*verdict as usize];
-            printer.line(format_args!("{word:9}{topic:9}{}", text.replace('\n', &format!("\n{:18}", ""))))?;
+        for Finding { verdict, topic, text } in &self.0 {
+            let word = match verdict {
+                Verdict::Passed => "ok",
+                Verdict::Unknown => "unknown",
+                Verdict::Obstacle => "OBSTACLE",
+            };
+            let indented = text.replace('\n', &format!("\n{:18}", ""));
+            printer.line(format_args!("{word:9}{topic:9}{indented}"))?;
         }
-        let count = |verdict| self.0.iter().filter(|(found, ..)| *found == verdict).count();
-        let (summary, exit) = match [Verdict::Obstacle, Verdict::Unknown].map(count) {
-            [0, 0] => ("Found no obstacle".to_owned(), Exit::Fine),
-            [0, _] => ("Found no obstacle, but could not check everything".to_owned(), Exit::Partial),
-            [obstacles, _] => (format!("Found {}", words::counted(obstacles, "obstacle")), Exit::Bad),
+
+        let count = |verdict| self.0.iter().filter(|finding| finding.verdict == verdict).count();
+        let obstacles = count(Verdict::Obstacle);
+        let (summary, exit) = if obstacles > 0 {
+            (format!("Found {}", words::counted(obstacles, "obstacle")), Exit::Bad)
+        } else if count(Verdict::Unknown) > 0 {
+            ("Found no obstacle, but could not check everything".to_owned(), Exit::Partial)
+        } else {
+            ("Found no obstacle".to_owned(), Exit::Fine)
         };
         printer.line(summary)?;
         Ok(exit)
@@ -78,7 +95,8 @@ pub async fn examine(
     skips_hash: bool,
     report: &mut Report,
 ) -> Result<Option<Download>, Failure> {
-    let (options, client) = (context.client_options()?, context.client()?);
+    let options = context.client_options()?;
+    let client = context.client()?;
     let (name, member) = choose_member(&client).await?;
     let mut checks = Checks { options: &options, name, member, skips_hash, report };
     let failure = match checks.with_rights(path, free_bytes).await {
@@ -97,13 +115,18 @@ pub async fn examine(
 /// A member applies nothing while it hashes, so a follower is best. A learner refuses most calls.
 async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
     let statuses = ask_all(client, async |one| one.status().await).await;
-    let ranks = statuses.iter().zip(0..).filter_map(|((_, status), index)| {
+    let flaws = statuses.iter().enumerate().filter_map(|(index, (_, status))| {
         let status = status.as_ref().ok()?;
-        Some((status.is_learner, status.leader == 0, status.leader == status.header?.member_id, index))
+        let is_leader = status.leader == status.header?.member_id;
+        let has_no_leader = status.leader == 0;
+        Some((index, [status.is_learner, has_no_leader, is_leader]))
     });
-    let index = match ranks.min() {
-        Some((.., index)) => index,
-        None => client.connect(0).await?.0,
+    let index = match flaws.min_by_key(|(_, flaws)| *flaws) {
+        Some((index, _)) => index,
+        None => {
+            let (index, _) = client.connect(0).await?;
+            index
+        }
     };
     Ok(client.each().nth(index).expect("it is the number of an endpoint"))
 }
@@ -125,10 +148,11 @@ impl Checks<'_> {
         if !self.has_room(status.db_size.unsigned_abs(), free_bytes) {
             return Ok(None);
         }
+
         let hash = show_while(|| "Waiting for etcd's hash".to_owned(), self.hash()).await;
         let failed = |error| Failure::usage(format!("{}: {error}", path.display()));
         let file = File::create_new(path).map_err(failed)?;
-        let left_out = snapshot::copy(&self.member, &file, (snapshot::Form::Etcd, None), failed).await?;
+        let left_out = snapshot::copy(&self.member, &file, snapshot::Form::Etcd, None, failed).await?;
         if left_out.has_keys() {
             return Err(Failure::refused(left_out.error_message()));
         }
@@ -137,7 +161,8 @@ impl Checks<'_> {
     }
 
     async fn members(&mut self, own_id: u64) -> Result<(), Failure> {
-        for member in self.member.members(false).await?.members {
+        let list = self.member.members(false).await?;
+        for member in list.members {
             let urls =
                 if member.id == own_id { std::slice::from_ref(&self.name) } else { &member.client_ur_ls };
             let status = async { Client::with_endpoints(self.options, urls)?.status().await }.await;
@@ -171,7 +196,8 @@ impl Checks<'_> {
                 AlarmType::Corrupt => "Replace that member",
                 _ => "Compact and defragment, or raise the quota",
             };
-            let (kind, member) = (alarm.alarm().as_str_name(), alarm.member_id);
+            let kind = alarm.alarm().as_str_name();
+            let member = alarm.member_id;
             let text =
                 format!("{kind} is raised for member {member:x}\n{cure}, and run `etcdctl alarm disarm`");
             self.report.add(Verdict::Obstacle, "alarms", text);
@@ -196,7 +222,8 @@ impl Checks<'_> {
         if self.skips_hash {
             return Err("--skip-hash was given".to_owned());
         }
-        if self.get(&self.name, "/version").await.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
+        let versions = self.get(&self.name, "/version").await;
+        if versions.is_ok_and(|(_, versions)| versions["synod"].is_string()) {
             return Err("this server is Synod, which has a hash of its own".to_owned());
         }
         let ask = async |channel| client::maintenance(channel).hash_kv(HashKvRequest { revision: 0 }).await;

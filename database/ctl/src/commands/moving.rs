@@ -82,8 +82,7 @@ pub enum Command {
 
 /// Runs a command.
 pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
-    let is_json = context.printer().format == Format::Json;
-    if !is_json {
+    if context.printer().format != Format::Json {
         context.require_simple_format()?;
     }
     let client = context.client()?;
@@ -98,22 +97,24 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
         Command::Back { force: false } => order("following", false, false).await,
         Command::Back { force: true } => match state(&client, false).await {
             Err(failure) if is_etcd(&failure) => return lift_fences(context, &client).await,
-            Ok(response)
-                if !matches!(parse(&response.json)?["phase"].as_str(), Some("fenced" | "primary")) =>
-            {
-                return Err(Failure::usage(
-                    "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
-                ));
+            Err(failure) => Err(failure),
+            Ok(response) => {
+                let state = parse(&response.json)?;
+                if !matches!(state["phase"].as_str(), Some("fenced" | "primary")) {
+                    return Err(Failure::usage(
+                        "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
+                    ));
+                }
+                order("following", true, false).await
             }
-            Ok(_) => order("following", true, false).await,
-            failed => failed,
         },
         Command::Finish { force } => order("finished", force, false).await,
         Command::Fence { yes, dry_run } => {
             name_cluster(&client).await?;
             if dry_run {
                 return Ok(Exit::Fine);
-            } else if !yes {
+            }
+            if !yes {
                 confirm()?;
             }
             match order(FENCE, false, false).await {
@@ -127,14 +128,25 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
             }
         }
     };
-    let not_synod =
-        || Failure::usage("this server is etcd or an older Synod; give the --endpoints of the new cluster");
-    let json = response.map_err(|failure| if is_etcd(&failure) { not_synod() } else { failure })?.json;
-    let state = parse(&json)?;
+
+    match response {
+        Ok(response) => print_state(context, command, &response.json),
+        Err(failure) if is_etcd(&failure) => Err(Failure::usage(
+            "this server is etcd or an older Synod; give the --endpoints of the new cluster",
+        )),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Prints the state that a command has led to. Only `status` shows all rows.
+fn print_state(context: &Context, command: &Command, json: &str) -> Result<Exit, Failure> {
+    let state = parse(json)?;
     let (mut rows, is_in_step) = describe(&state);
-    let (mut printer, is_status) = (context.printer(), matches!(command, Command::Status { .. }));
+    let mut printer = context.printer();
+    let is_status = matches!(command, Command::Status { .. });
+    let is_json = printer.format == Format::Json;
     if is_json {
-        printer.line(&json)?;
+        printer.line(json)?;
     }
     if matches!(command, Command::Switch { dry_run: true, .. }) {
         rows.push(("dry run", "all checks have passed, and nothing was switched".to_owned()));
@@ -142,10 +154,12 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
     if matches!(command, Command::Finish { force: true }) {
         rows.push(("fence", advice_on_fence(state["is_standby"] == true).to_owned()));
     }
+
     let is_shown =
         |topic: &str| !is_json && (is_status || matches!(topic, "phase" | "forced" | "fence" | "dry run"));
     for (topic, text) in rows.iter().filter(|(topic, _)| is_shown(topic)) {
-        printer.line(format_args!("{topic:12}{}", text.replace('\n', &format!("\n{:12}", ""))))?;
+        let indented = text.replace('\n', &format!("\n{:12}", ""));
+        printer.line(format_args!("{topic:12}{indented}"))?;
     }
     Ok(if is_in_step || !is_status { Exit::Fine } else { Exit::Bad })
 }
@@ -179,12 +193,14 @@ async fn state(client: &Client, with_clients: bool) -> Result<StateResponse, Fai
 }
 
 async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Failure> {
-    let (began, ask) =
-        (Instant::now(), async |channel| MovingClient::new(channel).order(order.clone()).await);
+    let began = Instant::now();
+    let ask = async |channel| MovingClient::new(channel).order(order.clone()).await;
     let line = || format!("Waiting for the leader's checks, {} s", began.elapsed().as_secs());
     // An order names the phase that it wants, so it can be repeated.
     show_while(line, client.call_patiently(Repeat::Allowed, ask)).await.map_err(|mut failure| {
-        if let Some(message) = failure.message.as_mut().filter(|_| failure.exit == Exit::Unreachable) {
+        if failure.exit == Exit::Unreachable
+            && let Some(message) = &mut failure.message
+        {
             *message += "\nThe order may still be carried out; `synod move status` shows it";
         }
         failure
@@ -258,6 +274,7 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         "primary" => ("this cluster leads".to_owned(), None),
         _ => (format!("{own} leads"), Some(source)),
     };
+
     let mut rows = vec![("phase", format!("{phase}: {meaning}"))];
     let complete = state["complete_timestamp_seconds"].as_u64().map(|at| format_time(at * 1_000));
     if let Some(revision) = state["forced_after_revision"].as_u64() {
@@ -275,35 +292,27 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         rows.extend(notes);
         return (rows, true);
     };
-    rows.push((
-        "lag",
-        match state["behind"].as_u64() {
-            Some(behind) => format!("{follower} is {} behind", words::counted(behind as usize, "revision")),
-            None => format!("unknown: {}", text(&state["source_error"])),
-        },
-    ));
-    if let Some((time, lag)) = complete.zip(state["lag_seconds"].as_f64()).filter(|_| follower == own) {
+
+    let lag = match state["behind"].as_u64() {
+        Some(behind) => format!("{follower} is {} behind", words::counted(behind as usize, "revision")),
+        None => format!("unknown: {}", text(&state["source_error"])),
+    };
+    rows.push(("lag", lag));
+    if follower == own
+        && let Some(time) = complete
+        && let Some(lag) = state["lag_seconds"].as_f64()
+    {
         rows.push(("complete", format!("it had all changes up to {time} at most {lag:.2} s later")));
     }
-    rows.push((
-        "hashes",
-        match state["equal_seconds_ago"].as_u64().map(Duration::from_secs) {
-            Some(age) => {
-                format!("equal at revision {}, {} ago", state["equal_revision"], duration::format(age))
-            }
-            None => "not known to be equal".to_owned(),
-        },
-    ));
+    rows.push(("hashes", describe_hashes(state)));
     if let Some(clients) = state["other_clients"].as_array() {
         let lines = clients.iter().map(text).collect::<Vec<_>>().join("\n");
-        rows.push((
-            "clients",
-            if lines.is_empty() { "no other client of etcd was seen".to_owned() } else { lines },
-        ));
+        let clients = if lines.is_empty() { "no other client of etcd was seen".to_owned() } else { lines };
+        rows.push(("clients", clients));
     }
-    rows.extend(
-        state["order"].as_str().map(|phase| ("order", format!("the leader is preparing the phase {phase}"))),
-    );
+    if let Some(phase) = state["order"].as_str() {
+        rows.push(("order", format!("the leader is preparing the phase {phase}")));
+    }
     if let Some(revision) = state["last_copy_revision"].as_u64() {
         let text = format!(
             "the whole copy of revision {revision} is kept\n\
@@ -311,6 +320,7 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         );
         rows.push(("last copy", text));
     }
+
     let before_problems = rows.len();
     rows.extend(notes);
     if state["is_current"] == false {
@@ -320,4 +330,12 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     let is_sound = state["is_in_step"].as_bool().unwrap_or(state["equal_revision"].is_u64());
     let is_in_step = is_sound && rows.len() == before_problems && state["behind"].is_u64();
     (rows, is_in_step)
+}
+
+fn describe_hashes(state: &Value) -> String {
+    let Some(seconds) = state["equal_seconds_ago"].as_u64() else {
+        return "not known to be equal".to_owned();
+    };
+    let age = duration::format(Duration::from_secs(seconds));
+    format!("equal at revision {}, {age} ago", state["equal_revision"])
 }

@@ -61,7 +61,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         }
         read_value(input)
     })?;
-    printer.finish(&block_on(call!(client, Forbidden, kv.put(request)))?)
+    let answer = block_on(call!(client, Forbidden, kv.put(request)))?;
+    printer.finish(&answer)
 }
 
 /// Reads a value from standard input. Empty input is an error: it is usually a script's mistake,

@@ -109,7 +109,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             printer.print(&RolePermissions { role, answer })?;
         }
         Command::List => {
-            printer.print(&block_on(call!(client, Allowed, auth.role_list(AuthRoleListRequest {})))?)?;
+            let answer = block_on(call!(client, Allowed, auth.role_list(AuthRoleListRequest {})))?;
+            printer.print(&answer)?;
         }
         Command::GrantPermission { role, access, range } => {
             let KeyRange { start, end } = permitted(range)?;

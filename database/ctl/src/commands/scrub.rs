@@ -39,6 +39,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if arguments.cluster {
         members = block_on(all_members(context))?;
     }
+
     let mut printer = context.printer();
     let mut missing = Missing::default();
     let mut passes = Vec::new();
@@ -79,12 +80,16 @@ pub(super) async fn after_scrub<T>(change: impl AsyncFn() -> Result<T, Failure>)
 /// One client for each member that has started, with the member's name.
 async fn all_members(context: &Context) -> Result<Vec<(String, Client)>, Failure> {
     let options = context.client_options()?;
-    let mut members = context.client()?.members(false).await?.members;
+    let client = context.client()?;
+    let mut members = client.members(false).await?.members;
     members.retain(|member| !member.client_ur_ls.is_empty());
     members.sort_by(|one, other| one.name.cmp(&other.name));
-    let named =
-        members.into_iter().map(|it| Ok((it.name, Client::with_endpoints(&options, &it.client_ur_ls)?)));
-    named.collect()
+    let mut named = Vec::new();
+    for member in members {
+        let client = Client::with_endpoints(&options, &member.client_ur_ls)?;
+        named.push((member.name, client));
+    }
+    Ok(named)
 }
 
 /// Begins a pass, and shows its progress until it ends.

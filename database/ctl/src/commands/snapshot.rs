@@ -57,28 +57,32 @@ pub fn print_hash(context: &Context, hash: &FileHash) -> Result<(), Failure> {
 /// Saves the snapshot of the first endpoint that answers. A failure leaves no file behind.
 pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failure> {
     let usual = if context.is_etcds_tool() { Form::Etcd } else { Form::Synod };
-    let (path, form) = (&arguments.file, arguments.format.unwrap_or(usual));
+    let path = &arguments.file;
+    let form = arguments.format.unwrap_or(usual);
     let client = context.client()?;
     let part = part_of(path)?;
     let lost = if arguments.without_lost_shards { block_on(lost_shards(context))? } else { None };
+
     let failed = |error: io::Error| Failure::usage(format!("{}: {error}", part.display()));
     // A file that an earlier attempt left may be readable by others.
     let _ = fs::remove_file(&part);
     let file = File::create_new(&part).map_err(failed)?;
     let copied = block_on(async {
         tokio::select! {
-            copied = copy(&client, &file, (form, lost), failed) => copied,
+            copied = copy(&client, &file, form, lost, failed) => copied,
             _ = tokio::signal::ctrl_c() => Err(Failure::refused("interrupted: no snapshot was saved")),
         }
     });
-    let copied = copied.and_then(|left_out| {
+    let saved = copied.and_then(|left_out| {
         if left_out.has_keys() && !arguments.allow_incomplete {
             return Err(Failure::refused(left_out.error_message()));
         }
-        left_out.parts.iter().for_each(|part| note!("Left out: {part}"));
-        Ok(())
+        for missing in &left_out.parts {
+            note!("Left out: {missing}");
+        }
+        file.sync_all().map_err(failed)?;
+        fs::rename(&part, path).map_err(failed)
     });
-    let saved = copied.and_then(|()| file.sync_all().and_then(|()| fs::rename(&part, path)).map_err(failed));
     if saved.is_err() {
         // An incomplete copy is useless.
         let _ = fs::remove_file(&part);
@@ -104,7 +108,8 @@ async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, 
 pub(super) async fn copy(
     client: &Client,
     mut file: &File,
-    (form, lost): (Form, Option<MetadataValue<Ascii>>),
+    form: Form,
+    lost: Option<MetadataValue<Ascii>>,
     failed: impl Fn(io::Error) -> Failure,
 ) -> Result<LeftOut, Failure> {
     let (_, channel) = client.connect(0).await?;
@@ -134,9 +139,12 @@ pub async fn download(
     let mut request = tonic::Request::new(SnapshotRequest {});
     let name = if form == Form::Etcd { "etcd" } else { "synod" };
     request.metadata_mut().insert("snapshot-format", MetadataValue::from_static(name));
-    lost.map(|lost| request.metadata_mut().insert("lost-shards", lost));
+    if let Some(lost) = lost {
+        request.metadata_mut().insert("lost-shards", lost);
+    }
     let pieces = client::maintenance(channel).snapshot(request).await;
     let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
+
     let mut digest = Sha256Behind::default();
     let left_out = loop {
         match pieces.message().await {

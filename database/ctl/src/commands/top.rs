@@ -1,7 +1,6 @@
 //! `synod top`: the prefixes and the clients that cause the load.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use synod_cli_support::{Exit, Failure};
 use synod_client::escape::{escape, unescape};
 use synod_client::moment::is_unknown_service;
 use synod_client::table::Table;
-use synod_client::top::{Column, Figures, PREFIX_BYTES_MAX, SECONDS_MAX, Top};
+use synod_client::top::{Column, Figures, PREFIX_BYTES_MAX, Prefix, SECONDS_MAX, Top};
 use synod_client::{Client, Options, Repeat, Summary, call, words};
 
 use super::{Context, block_on};
@@ -64,8 +63,11 @@ fn seconds(text: &str) -> Result<u32, String> {
 }
 
 fn prefix(text: &str) -> Result<Bytes, String> {
-    let prefix = Some(unescape(text)?).filter(|prefix| prefix.len() <= PREFIX_BYTES_MAX);
-    prefix.map(Bytes::from).ok_or_else(|| format!("expected at most {PREFIX_BYTES_MAX} bytes"))
+    let prefix = unescape(text)?;
+    if prefix.len() > PREFIX_BYTES_MAX {
+        return Err(format!("expected at most {PREFIX_BYTES_MAX} bytes"));
+    }
+    Ok(prefix.into())
 }
 
 /// Prints the tables, in a terminal again and again.
@@ -80,14 +82,16 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         let members = find_members(&options).await?;
         loop {
             let line = || "Counting the sizes of the keys; --no-sizes leaves them out".to_owned();
-            let top = match refreshes {
-                true => gather(&members, arguments, false).await?,
-                false => show_while(line, gather(&members, arguments, true)).await?,
+            let top = if refreshes {
+                gather(&members, arguments, false).await?
+            } else {
+                show_while(line, gather(&members, arguments, true)).await?
             };
             let text = match format {
                 Format::Json => format!("{}\n", top.to_json(arguments.rows.into())),
                 _ => tables(&top, arguments, format == Format::Table)?,
             };
+
             let mut out = std::io::stdout().lock();
             write!(out, "{}{}", if refreshes { CLEAR } else { "" }, printable(&text))?;
             out.flush()?;
@@ -111,7 +115,8 @@ struct Source {
 impl Source {
     /// Fails if another server answers. An advertised URL may lead elsewhere from this machine.
     async fn check(&self) -> Result<(), Failure> {
-        let header = self.client.call(Repeat::Allowed, Summary::ask_list).await?.header.unwrap_or_default();
+        let list = self.client.call(Repeat::Allowed, Summary::ask_list).await?;
+        let header = list.header.unwrap_or_default();
         if header.cluster_id == self.cluster_id && header.member_id == self.id {
             return Ok(());
         }
@@ -128,10 +133,12 @@ async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
     let mut list = given.call(Repeat::Allowed, Summary::ask_list).await?;
     let cluster_id = list.header.unwrap_or_default().cluster_id;
     let identify = async |(_, client): (String, Client)| {
-        let header = client.call(Repeat::Allowed, Summary::ask_list).await.ok()?.header?;
+        let list = client.call(Repeat::Allowed, Summary::ask_list).await.ok()?;
+        let header = list.header?;
         (header.cluster_id == cluster_id).then_some((header.member_id, client))
     };
     let mut known = BTreeMap::from_iter(join_all(given.each().map(identify)).await.into_iter().flatten());
+
     list.members.retain(|member| !member.client_ur_ls.is_empty());
     list.members.sort_by(|one, other| one.name.cmp(&other.name));
     let mut members = Vec::new();
@@ -147,13 +154,16 @@ async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
 
 /// Asks the members. It fails if none of them answers.
 async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
-    let (prefix, mut top) = (&arguments.prefix, Top::of(arguments.prefix.clone()));
+    let prefix = &arguments.prefix;
+    let mut top = Top::of(arguments.prefix.clone());
     let request = TrafficRequest { seconds: arguments.last, prefix: prefix.clone() };
     let ask = async |member: &Source| {
         member.check().await?;
         call!(member.client, Allowed, load.traffic(request)).await
     };
-    let (mut answering, mut failure) = (Vec::new(), None);
+
+    let mut answering = Vec::new();
+    let mut failure = None;
     for (member, answer) in members.iter().zip(join_all(members.iter().map(ask)).await) {
         match answer.map_err(explain) {
             Ok(traffic) => {
@@ -166,9 +176,12 @@ async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Resul
             }
         }
     }
-    if let Some(failure) = failure.filter(|_| answering.is_empty()) {
+    if answering.is_empty()
+        && let Some(failure) = failure
+    {
         return Err(failure);
     }
+
     for Source { name, client, .. } in answering {
         while !arguments.no_sizes && top.wants_sizes() {
             match call!(client, Allowed, load.sizes(SizesRequest { prefix: prefix.clone() })).await {
@@ -193,50 +206,89 @@ fn explain(mut failure: Failure) -> Failure {
 }
 
 fn tables(top: &Top, arguments: &Arguments, has_borders: bool) -> std::io::Result<String> {
-    let (rows_max, total, is_whole) = (arguments.rows.into(), top.total(), top.prefix.is_empty());
-    let (bytes_in, bytes_out) = (size(total[Column::BytesIn]), size(total[Column::BytesOut]));
-    let requests =
-        if is_whole { format!("{} requests/s, ", rate(total[Column::Requests])) } else { String::new() };
-    let mut text = format!("Last {:.0} s: {requests}{bytes_in}/s in, {bytes_out}/s out.", top.seconds);
+    let rows_max = arguments.rows.into();
     let prefixes = top.prefixes(rows_max);
-    let (present, history) = (prefixes[0].figures[Column::Present], prefixes[0].figures[Column::History]);
-    if top.has_sizes() {
-        let (stored, percent) = (size(present + history), 100.0 * history / (present + history).max(1.0));
-        let _ = write!(text, " The keys take {stored}, and {percent:.0}% of that is history.");
-    } else if !arguments.no_sizes {
-        text += if top.is_counting { " The sizes are being counted." } else { " Not all sizes are known." };
-    }
-    for (member, reason) in &top.missing {
-        let _ = write!(text, "\nThe figures of {member} are missing: {reason}");
-    }
-    let prefixes = prefixes.iter().map(|row| {
-        let name = if row.prefix.is_empty() { "(all keys)".to_owned() } else { escape(&row.prefix) };
-        let sizes = [Column::Present, Column::History].map(|column| row.figures[column]);
-        let sizes = sizes.map(|bytes| if top.has_sizes() { size(bytes) } else { "-".to_owned() });
-        [&[format!("{}{name}", "  ".repeat(row.depth))], &cells(&row.figures)[..], &sizes].concat()
-    });
-    let clients = top.clients(rows_max).into_iter().map(|row| {
-        let user = if row.user.is_empty() { "-".to_owned() } else { escape(row.user.as_bytes()) };
-        let calls = [rate(row.figures[Column::Requests]), format!("{:.0} ms", row.slowest_seconds * 1e3)];
-        let calls = calls.map(|cell| if is_whole { cell } else { "-".to_owned() });
-        [&[escape(row.address.as_bytes()), user], &cells(&row.figures)[..], &calls].concat()
-    });
-    let mut out = (text + "\n").into_bytes();
-    for table in [
-        Table::new("prefix,reads/s,puts/s,deleted,events/s,in/s,out/s,now,history", prefixes),
-        Table::new("address,user,reads/s,puts/s,deleted,events/s,in/s,out/s,requests/s,slowest", clients),
-    ] {
+    let clients = top.clients(rows_max);
+    let prefix_table = Table::new(
+        "prefix,reads/s,puts/s,deleted,events/s,in/s,out/s,now,history",
+        prefixes.iter().map(|row| prefix_row(top, row)),
+    );
+    let client_table = Table::new(
+        "address,user,reads/s,puts/s,deleted,events/s,in/s,out/s,requests/s,slowest",
+        clients.iter().map(|row| client_row(top, row)),
+    );
+
+    let mut out = heading(top, &prefixes[0].figures, arguments).into_bytes();
+    for table in [prefix_table, client_table] {
         out.push(b'\n');
-        if has_borders { table.write(&mut out) } else { table.write_plain(&mut out) }?;
+        if has_borders {
+            table.write(&mut out)?;
+        } else {
+            table.write_plain(&mut out)?;
+        }
     }
     Ok(String::from_utf8_lossy(&out).into_owned())
 }
 
+/// The lines above the tables.
+fn heading(top: &Top, all_keys: &Figures, arguments: &Arguments) -> String {
+    let total = top.total();
+    let bytes_in = size(total[Column::BytesIn]);
+    let bytes_out = size(total[Column::BytesOut]);
+    let requests = if top.prefix.is_empty() {
+        format!("{} requests/s, ", rate(total[Column::Requests]))
+    } else {
+        String::new()
+    };
+    let mut text = format!("Last {:.0} s: {requests}{bytes_in}/s in, {bytes_out}/s out.", top.seconds);
+
+    if top.has_sizes() {
+        let history = all_keys[Column::History];
+        let stored = all_keys[Column::Present] + history;
+        let percent = 100.0 * history / stored.max(1.0);
+        text += &format!(" The keys take {}, and {percent:.0}% of that is history.", size(stored));
+    } else if !arguments.no_sizes {
+        text += if top.is_counting { " The sizes are being counted." } else { " Not all sizes are known." };
+    }
+    for (member, reason) in &top.missing {
+        text += &format!("\nThe figures of {member} are missing: {reason}");
+    }
+    text + "\n"
+}
+
+fn prefix_row(top: &Top, row: &Prefix) -> Vec<String> {
+    let name = if row.prefix.is_empty() { "(all keys)".to_owned() } else { escape(&row.prefix) };
+    let mut all = vec![format!("{}{name}", "  ".repeat(row.depth))];
+    all.extend(cells(&row.figures));
+    for column in [Column::Present, Column::History] {
+        all.push(if top.has_sizes() { size(row.figures[column]) } else { "-".to_owned() });
+    }
+    all
+}
+
+fn client_row(top: &Top, row: &synod_client::top::Client<'_>) -> Vec<String> {
+    let user = if row.user.is_empty() { "-".to_owned() } else { escape(row.user.as_bytes()) };
+    let mut all = vec![escape(row.address.as_bytes()), user];
+    all.extend(cells(&row.figures));
+    if top.prefix.is_empty() {
+        all.push(rate(row.figures[Column::Requests]));
+        all.push(format!("{:.0} ms", row.slowest_seconds * 1e3));
+    } else {
+        all.extend(["-".to_owned(), "-".to_owned()]);
+    }
+    all
+}
+
 /// The cells that both tables have.
 fn cells(figures: &Figures) -> [String; 6] {
-    let [reads, puts, events] = [Column::Reads, Column::Puts, Column::Events].map(|it| rate(figures[it]));
-    let deleted = words::grouped(figures[Column::Deleted].round() as u64);
-    [reads, puts, deleted, events, size(figures[Column::BytesIn]), size(figures[Column::BytesOut])]
+    [
+        rate(figures[Column::Reads]),
+        rate(figures[Column::Puts]),
+        words::grouped(figures[Column::Deleted].round() as u64),
+        rate(figures[Column::Events]),
+        size(figures[Column::BytesIn]),
+        size(figures[Column::BytesOut]),
+    ]
 }
 
 fn rate(per_second: f64) -> String {

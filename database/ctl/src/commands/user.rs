@@ -132,15 +132,13 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             return Ok(Exit::Fine);
         }
         Command::List => {
-            return printer.finish(&block_on(call!(
-                client,
-                Allowed,
-                auth.user_list(AuthUserListRequest {})
-            ))?);
+            let answer = block_on(call!(client, Allowed, auth.user_list(AuthUserListRequest {})))?;
+            return printer.finish(&answer);
         }
         Command::Passwd { name, prompt } => {
-            let (name, password) = (name.clone(), prompt.password(name)?);
-            let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+            let password = prompt.password(name)?;
+            let request =
+                AuthUserChangePasswordRequest { name: name.clone(), password, ..Default::default() };
             let answer = block_on(call!(client, Forbidden, auth.user_change_password(request)))?;
             (answer.header, "Password updated".to_owned())
         }

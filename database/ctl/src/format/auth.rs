@@ -72,12 +72,11 @@ impl RolePermissions<'_> {
             let permissions = self.answer.perm.iter().filter(|permission| permission.perm_type() != other);
             for Permission { key, range_end, .. } in permissions {
                 let shown = if range_end.is_empty() { key.to_vec() } else { shown_range(key, range_end) };
-                let prefix = [b" (prefix ", &key[..], b")"].concat();
-                out.bytes(&[
-                    b"\t",
-                    &shown,
-                    if !key.is_empty() && prefix_end(key) == *range_end { &prefix } else { b"" },
-                ])?;
+                if !key.is_empty() && prefix_end(key) == *range_end {
+                    out.bytes(&[b"\t", &shown, b" (prefix ", key, b")"])?;
+                } else {
+                    out.bytes(&[b"\t", &shown])?;
+                }
             }
         }
         Ok(())

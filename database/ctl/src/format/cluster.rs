@@ -197,49 +197,56 @@ impl EndpointStatuses {
 impl Answer for EndpointStatuses {
     fn write(&self, out: &mut Printer<'_>) -> Written {
         match out.format {
-            Format::Fields => out.fields(Fields::new().each(&self.0, |all, (endpoint, status)| {
-                let downgrade = status.downgrade_info.clone().unwrap_or_default();
-                all.header(status.header)
-                    .quoted("Version", &status.version)
-                    .quoted("StorageVersion", &status.storage_version)
-                    .value("DBSize", status.db_size)
-                    .value("DBSizeInUse", status.db_size_in_use)
-                    .value("DBSizeQuota", status.db_size_quota)
-                    .value("Leader", status.leader)
-                    .value("IsLearner", status.is_learner)
-                    .value("RaftIndex", status.raft_index)
-                    .value("RaftAppliedIndex", status.raft_applied_index)
-                    .value("Errors", format!("[{}]", status.errors.join(" ")))
-                    .quoted("Endpoint", endpoint)
-                    .quoted("DowngradeTargetVersion", downgrade.target_version)
-                    .value("DowngradeEnabled", downgrade.enabled)
-                    .gap()
-            })),
-            Format::Json => out.line(json::list(self.0.iter().map(|(endpoint, status)| {
-                let downgrade = status.downgrade_info.as_ref().map(|info| {
-                    Object::new()
-                        .switch("enabled", info.enabled)
-                        .text("targetVersion", &info.target_version)
-                        .finish()
-                });
-                let fields = Object::with_header(status.header)
-                    .text("version", &status.version)
-                    .number("dbSize", status.db_size)
-                    .number("leader", status.leader)
-                    .number("raftIndex", status.raft_index)
-                    .number("raftTerm", status.raft_term)
-                    .number("raftAppliedIndex", status.raft_applied_index)
-                    .texts("errors", &status.errors)
-                    .number("dbSizeInUse", status.db_size_in_use)
-                    .switch("isLearner", status.is_learner)
-                    .text("storageVersion", &status.storage_version)
-                    .number("dbSizeQuota", status.db_size_quota)
-                    .object("downgradeInfo", downgrade);
-                endpoint_json(endpoint, "Status", fields)
-            }))),
+            Format::Fields => out.fields(
+                Fields::new().each(&self.0, |all, (endpoint, status)| add_status(all, endpoint, status)),
+            ),
+            Format::Json => {
+                let json =
+                    |(endpoint, status): &(String, _)| endpoint_json(endpoint, "Status", status_json(status));
+                out.line(json::list(self.0.iter().map(json)))
+            }
             _ => out.table(&self.table(out.style.columns)),
         }
     }
+}
+
+fn add_status(fields: Fields, endpoint: &str, status: &FullStatusResponse) -> Fields {
+    let downgrade = status.downgrade_info.clone().unwrap_or_default();
+    fields
+        .header(status.header)
+        .quoted("Version", &status.version)
+        .quoted("StorageVersion", &status.storage_version)
+        .value("DBSize", status.db_size)
+        .value("DBSizeInUse", status.db_size_in_use)
+        .value("DBSizeQuota", status.db_size_quota)
+        .value("Leader", status.leader)
+        .value("IsLearner", status.is_learner)
+        .value("RaftIndex", status.raft_index)
+        .value("RaftAppliedIndex", status.raft_applied_index)
+        .value("Errors", format!("[{}]", status.errors.join(" ")))
+        .quoted("Endpoint", endpoint)
+        .quoted("DowngradeTargetVersion", downgrade.target_version)
+        .value("DowngradeEnabled", downgrade.enabled)
+        .gap()
+}
+
+fn status_json(status: &FullStatusResponse) -> Object {
+    let downgrade = status.downgrade_info.as_ref().map(|info| {
+        Object::new().switch("enabled", info.enabled).text("targetVersion", &info.target_version).finish()
+    });
+    Object::with_header(status.header)
+        .text("version", &status.version)
+        .number("dbSize", status.db_size)
+        .number("leader", status.leader)
+        .number("raftIndex", status.raft_index)
+        .number("raftTerm", status.raft_term)
+        .number("raftAppliedIndex", status.raft_applied_index)
+        .texts("errors", &status.errors)
+        .number("dbSizeInUse", status.db_size_in_use)
+        .switch("isLearner", status.is_learner)
+        .text("storageVersion", &status.storage_version)
+        .number("dbSizeQuota", status.db_size_quota)
+        .object("downgradeInfo", downgrade)
 }
 
 /// The health of an endpoint.
@@ -252,38 +259,54 @@ pub struct EndpointHealth {
     pub error: String,
 }
 
+impl EndpointHealth {
+    pub fn is_healthy(&self) -> bool {
+        self.error.is_empty()
+    }
+
+    fn add_fields(&self, fields: Fields) -> Fields {
+        fields
+            .quoted("Endpoint", &self.endpoint)
+            .value("Health", self.is_healthy())
+            .value("Took", duration::format(self.took))
+            .value("Error", &self.error)
+            .gap()
+    }
+
+    fn json(&self) -> String {
+        Object::new()
+            .text("endpoint", &self.endpoint)
+            .raw("health", &self.is_healthy().to_string())
+            .text("took", &duration::format(self.took))
+            .text("error", &self.error)
+            .finish()
+    }
+
+    fn row(&self) -> Vec<String> {
+        row![self.endpoint, self.is_healthy(), duration::format(self.took), self.error]
+    }
+}
+
 #[derive(Debug)]
 pub struct EndpointHealths(pub Vec<EndpointHealth>);
 
 impl Answer for EndpointHealths {
     fn write(&self, out: &mut Printer<'_>) -> Written {
-        let all = self
-            .0
-            .iter()
-            .map(|one| (&one.endpoint, one.error.is_empty(), duration::format(one.took), &one.error));
+        let all = self.0.iter();
         match out.format {
             // The command reports the unhealthy endpoints on standard error.
             Format::Simple => {
-                all.filter(|(_, is_healthy, ..)| *is_healthy).try_for_each(|(endpoint, _, took, _)| {
+                for EndpointHealth { endpoint, took, .. } in all.filter(|one| one.is_healthy()) {
+                    let took = duration::format(*took);
                     out.line(format_args!(
                         "{endpoint} is healthy: successfully committed proposal: took = {took}"
-                    ))
-                })
+                    ))?;
+                }
+                Ok(())
             }
-            Format::Fields => {
-                out.fields(Fields::new().each(all, |fields, (endpoint, health, took, error)| {
-                    let fields = fields.quoted("Endpoint", endpoint).value("Health", health);
-                    fields.value("Took", took).value("Error", error).gap()
-                }))
-            }
-            Format::Json => out.line(json::list(all.map(|(endpoint, health, took, error)| {
-                let fields = Object::new().text("endpoint", endpoint).raw("health", &health.to_string());
-                fields.text("took", &took).text("error", error).finish()
-            }))),
-            _ => {
-                let rows = all.map(|(endpoint, health, took, error)| row![endpoint, health, took, error]);
-                out.table(&Table::new("endpoint,health,took,error", rows))
-            }
+            Format::Fields => out.fields(Fields::new().each(all, |fields, one| one.add_fields(fields))),
+            Format::Json => out.line(json::list(all.map(EndpointHealth::json))),
+            _ => out.table(&Table::new("endpoint,health,took,error", all.map(EndpointHealth::row))),
         }
     }
 }

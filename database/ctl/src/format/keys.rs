@@ -23,15 +23,21 @@ pub fn key_value_json(kv: &KeyValue) -> String {
 
 /// Writes each key and its value on two lines.
 fn write_keys<'k>(out: &mut Printer<'_>, keys: impl IntoIterator<Item = &'k KeyValue>) -> Written {
-    let skipped = usize::from(out.style.values_only);
-    for bytes in keys.into_iter().flat_map(|kv| [&kv.key, &kv.value].into_iter().skip(skipped)) {
-        if out.style.is_hexadecimal {
-            out.line(bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>())?;
-        } else {
-            out.bytes(&[bytes])?;
+    for kv in keys {
+        if !out.style.values_only {
+            write_bytes(out, &kv.key)?;
         }
+        write_bytes(out, &kv.value)?;
     }
     Ok(())
+}
+
+fn write_bytes(out: &mut Printer<'_>, bytes: &[u8]) -> Written {
+    if out.style.is_hexadecimal {
+        out.line(bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>())
+    } else {
+        out.bytes(&[bytes])
+    }
 }
 
 impl Answer for RangeResponse {
@@ -56,7 +62,10 @@ fn range_json(range: &RangeResponse) -> Object {
 impl Answer for PutResponse {
     fn write(&self, out: &mut Printer<'_>) -> Written {
         match out.format {
-            Format::Simple => out.line("OK").and_then(|()| write_keys(out, &self.prev_kv)),
+            Format::Simple => {
+                out.line("OK")?;
+                write_keys(out, &self.prev_kv)
+            }
             Format::Fields => out.fields(Fields::new().header(self.header).keys("Prev", &self.prev_kv)),
             Format::Json => out.json(put_json(self)),
             _ => out.message(self),
@@ -72,7 +81,10 @@ impl Answer for DeleteRangeResponse {
     fn write(&self, out: &mut Printer<'_>) -> Written {
         let Self { header, deleted, prev_kvs } = self;
         match out.format {
-            Format::Simple => out.line(deleted).and_then(|()| write_keys(out, prev_kvs)),
+            Format::Simple => {
+                out.line(deleted)?;
+                write_keys(out, prev_kvs)
+            }
             Format::Fields => {
                 out.fields(Fields::new().header(*header).value("Deleted", deleted).keys("Prev", prev_kvs))
             }
@@ -139,7 +151,8 @@ pub fn is_progress(answer: &WatchResponse) -> bool {
 }
 
 fn event_json(event: &Event) -> String {
-    let [now, before] = [&event.kv, &event.prev_kv].map(|kv| kv.as_ref().map(key_value_json));
+    let now = event.kv.as_ref().map(key_value_json);
+    let before = event.prev_kv.as_ref().map(key_value_json);
     Object::new().number("type", event.r#type).object("kv", now).object("prev_kv", before).finish()
 }
 

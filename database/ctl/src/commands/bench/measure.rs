@@ -14,6 +14,10 @@ use super::request_loop::{self, Caller};
 use super::run::Measurement;
 use super::{plain, ring, watch};
 
+/// The default numbers of connections: for up to `FEW_CLIENTS_MAX` clients, and for more.
+const CONNECTIONS_FOR_FEW: u32 = 9;
+const CONNECTIONS_FOR_MANY: u32 = 18;
+const FEW_CLIENTS_MAX: u64 = 64;
 /// Connections that write the keys before reads are measured.
 const FILL_CONNECTIONS: u64 = 9;
 /// Requests in flight per connection.
@@ -35,10 +39,12 @@ pub struct Sending {
 /// Connects and measures. Unrecorded values have the length of `load.value`, but are random
 /// letters, so that compression does not flatter a store.
 pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Result<Measurement, Failure> {
-    let by_default = if load.clients <= 64 { 9 } else { 18 };
+    let by_default = if load.clients <= FEW_CLIENTS_MAX { CONNECTIONS_FOR_FEW } else { CONNECTIONS_FOR_MANY };
     let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;
-    let (dialer, tonic_client) = (Dialer::new(options)?, client::Client::new(options)?);
-    let (mut callers, mut channels) = (Vec::new(), Vec::new());
+    let dialer = Dialer::new(options)?;
+    let tonic_client = client::Client::new(options)?;
+    let mut callers = Vec::new();
+    let mut channels = Vec::new();
     for number in 0..count {
         if sending.is_plain && load.workload != Workload::Watch {
             channels.push(plain::open(&tonic_client, number).await?);
@@ -46,6 +52,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
             callers.push(Caller::dial(&dialer, number).await?);
         }
     }
+
     let values = Values::letters(load.value.len());
     let clients = |first: usize, step| -> Vec<Client> {
         (first as u64..load.clients)
@@ -54,11 +61,13 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
             .collect()
     };
     let own_cpu = || cpu_time(std::process::id()).unwrap_or_default();
-    let (plan, cpu_before) = (Plan::new(sending.time, sending.rate), own_cpu());
+    let plan = Plan::new(sending.time, sending.rate);
+    let cpu_before = own_cpu();
     let running = async {
         if load.workload == Workload::Watch {
             return watch::measure(&dialer, callers, load, sending.rate, &plan).await;
-        } else if sending.is_plain {
+        }
+        if sending.is_plain {
             return Ok(plain::run(tonic_client, &channels, clients(0, 1), &plan).await);
         }
         let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
@@ -74,6 +83,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
         });
         Ok(Measurement::sum(loops.collect::<JoinSet<_>>().join_all().await))
     };
+
     let progress = || {
         let seconds = plan.began.elapsed().as_secs_f64();
         format!("{seconds:.1} of {:.0} s   {:.0}/s", sending.time.as_secs_f64(), plan.answer_rate())
@@ -88,7 +98,8 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
 
 /// Writes all keys once, with values like those of [`measure`].
 pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
-    let (dialer, count) = (Dialer::new(options)?, load.keys.count.min(FILL_CONNECTIONS));
+    let dialer = Dialer::new(options)?;
+    let count = load.keys.count.min(FILL_CONNECTIONS);
     let values = Values::letters(load.value.len());
     let fill_part = async |first: u64| {
         let mut caller = Caller::dial(&dialer, first as usize).await?;

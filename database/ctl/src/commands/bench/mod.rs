@@ -120,14 +120,15 @@ impl Arguments {
     /// The load for these arguments. A recorded run has new keys, so that every value that it reads
     /// was written in it.
     async fn load(&self, client: &Client) -> Result<Load, Failure> {
-        let (mut prefix, mut history) = ("bench/".to_owned(), None);
+        let mut prefix = "bench/".to_owned();
+        let mut history = None;
         if self.history.is_some() {
             prefix = format!("bench-{:x}/", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
             let mut revision = None;
             if matches!(self.workload, Workload::Cas | Workload::Requests) {
                 let request = RangeRequest { key: prefix.clone().into(), ..RangeRequest::default() };
-                let header = call!(client, Allowed, kv.range(request)).await?.header;
-                revision = Some(header.unwrap_or_default().revision.unsigned_abs());
+                let found = call!(client, Allowed, kv.range(request)).await?;
+                revision = Some(found.header.unwrap_or_default().revision.unsigned_abs());
             }
             history = Some(History::new(revision));
         }
@@ -161,13 +162,16 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     if arguments.round_robin && workload == Workload::Watch {
         return Err(Failure::usage("--round-robin does not work with the workload watch".to_owned()));
     }
+
     let mut threads = match arguments.threads {
         1 => tokio::runtime::Builder::new_current_thread(),
         _ => tokio::runtime::Builder::new_multi_thread(),
     };
     let runtime = threads.worker_threads(arguments.threads as usize).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start threads: {error}")))?;
-    let (client, options) = (context.client()?, context.client_options()?);
+
+    let client = context.client()?;
+    let options = context.client_options()?;
     let load = runtime.block_on(arguments.load(&client))?;
     let reads =
         matches!(workload, Workload::Get | Workload::GetSerializable | Workload::Mixed | Workload::List);
@@ -175,9 +179,12 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         note!("Writing {} keys first", arguments.keys);
         runtime.block_on(fill(&options, &load))?;
     }
-    let (is_plain, is_round_robin) = (arguments.client == ClientKind::Plain, arguments.round_robin);
+
+    let is_plain = arguments.client == ClientKind::Plain;
+    let is_round_robin = arguments.round_robin;
     let sending = Sending { time, rate, connections, is_plain, is_round_robin };
     let mut measurement = runtime.block_on(measure(&options, &load, &sending))?;
+
     let prefix = &load.keys.prefix;
     if !arguments.keep_keys
         && !arguments.no_fill
@@ -186,6 +193,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         note!("Cannot delete the keys that begin with {prefix}: {}", failure.message.unwrap_or_default());
     }
     runtime.shutdown_background();
+
     if let (Some(path), Some(history)) = (&arguments.history, &load.history) {
         let histories = std::mem::take(&mut measurement.histories);
         let written = File::create(path).and_then(|file| history.write(histories, &mut BufWriter::new(file)));

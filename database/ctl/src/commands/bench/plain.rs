@@ -16,7 +16,8 @@ use super::run::{Measurement, PAUSE_AFTER_ERROR};
 
 /// Opens a connection for [`run`].
 pub async fn open(client: &Client, number: usize) -> Result<Arc<SharedChannel>, Failure> {
-    let current = tokio::sync::Mutex::new((0, connect(client, number).await?));
+    let channel = connect(client, number).await?;
+    let current = tokio::sync::Mutex::new(Current { generation: 0, channel });
     Ok(Arc::new(SharedChannel { number, current }))
 }
 
@@ -27,7 +28,8 @@ pub async fn run(
     callers: Vec<synod_load::Client>,
     plan: &Plan,
 ) -> Measurement {
-    let (client, shared) = (Arc::new(client), Arc::new(Mutex::new(Measurement::new())));
+    let client = Arc::new(client);
+    let shared = Arc::new(Mutex::new(Measurement::new()));
     let calls = callers.into_iter().zip(connections.iter().cycle()).map(|(caller, connection)| {
         call(Arc::clone(&client), Arc::clone(connection), caller, plan.clone(), Arc::clone(&shared))
     });
@@ -39,25 +41,33 @@ pub async fn run(
 
 /// Opens a connection. Numbers are spread over the endpoints in turn.
 async fn connect(client: &Client, number: usize) -> Result<Channel, Failure> {
-    Ok(client.connect(number % client.endpoints()).await?.1)
+    let (_, channel) = client.connect(number % client.endpoints()).await?;
+    Ok(channel)
 }
 
 /// A connection of several callers. The first that finds it lost replaces it.
 pub struct SharedChannel {
     number: usize,
-    /// The connection, and how many were lost before it.
-    current: tokio::sync::Mutex<(u64, Channel)>,
+    current: tokio::sync::Mutex<Current>,
+}
+
+#[derive(Clone)]
+struct Current {
+    /// The number of connections that were lost before this one.
+    generation: u64,
+    channel: Channel,
 }
 
 impl SharedChannel {
-    async fn get(&self) -> (u64, Channel) {
+    async fn get(&self) -> Current {
         self.current.lock().await.clone()
     }
 
     async fn replace(&self, lost: u64, client: &Client) -> Result<(), Failure> {
         let mut current = self.current.lock().await;
-        if current.0 == lost {
-            *current = (lost + 1, connect(client, self.number).await?);
+        if current.generation == lost {
+            let channel = connect(client, self.number).await?;
+            *current = Current { generation: lost + 1, channel };
         }
         Ok(())
     }
@@ -71,12 +81,12 @@ async fn call(
     plan: Plan,
     measurement: Arc<Mutex<Measurement>>,
 ) -> synod_load::Client {
-    let (mut generation, mut channel) = connection.get().await;
+    let mut current = connection.get().await;
     for intended in plan.turns() {
         if intended > Instant::now() {
             PreciseSleep::until(intended).await;
         }
-        let answer = caller.next_call().send(channel.clone()).await;
+        let answer = caller.next_call().send(current.channel.clone()).await;
         let now = Instant::now();
         let is_lost = answer.as_ref().is_err_and(is_lost_connection);
         let completed = match answer {
@@ -89,11 +99,12 @@ async fn call(
             measurement.answered(now.saturating_duration_since(intended));
             continue;
         };
+
         if is_lost {
             reason = format!("the connection was lost: {reason}");
             // Without a new one, the next request fails and tries again.
-            if connection.replace(generation, &client).await.is_ok() {
-                (generation, channel) = connection.get().await;
+            if connection.replace(current.generation, &client).await.is_ok() {
+                current = connection.get().await;
             }
         }
         measurement.lock().unwrap_or_else(PoisonError::into_inner).failed(&reason);

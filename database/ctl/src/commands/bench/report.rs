@@ -24,14 +24,16 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
         milliseconds(0.999),
         measurement.latency.max() as f64 / 1_000.0,
     )?;
-    let (answers, errors) = (measurement.latency.len(), measurement.errors);
+
+    let answers = measurement.latency.len();
+    let errors = measurement.errors;
     let what = if measurement.puts.is_some() { "events" } else { "answers" };
     note!("{answers} {what} and {errors} errors in {:.1} s", measurement.took.as_secs_f64());
     if let Some(puts) = measurement.puts {
         note!("{puts} puts, each delivered to {} watchers", arguments.in_flight);
     }
-    let micros = measurement.cpu.as_secs_f64() * 1e6 / answers.max(1) as f64;
     let seconds = measurement.cpu.as_secs_f64();
+    let micros = seconds * 1e6 / answers.max(1) as f64;
     note!("This program used {seconds:.1} s of CPU time, or {micros:.0} µs for each of them");
     if let Some(error) = &measurement.first_error {
         note!("The first error: {error}");

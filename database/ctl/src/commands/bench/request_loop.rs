@@ -45,8 +45,10 @@ impl Caller {
         self.connection.turn(None).await.map_err(lost)?;
         let mut ended = 0;
         while let Some(event) = self.connection.next_event() {
-            let end = call_end(&event, self.connection.http()).transpose().map_err(Failure::refused)?;
-            ended += usize::from(end.is_some());
+            if let Some(end) = call_end(&event, self.connection.http()) {
+                end.map_err(Failure::refused)?;
+                ended += 1;
+            }
         }
         Ok(ended)
     }
@@ -81,7 +83,8 @@ pub async fn run(
         }
         dialed = Caller::dial(&dialer, number).await;
     }
-    let waiting = requests.ready.into_iter().chain(requests.later.into_values()).map(|(client, _)| client);
+
+    let waiting = requests.ready.into_iter().chain(requests.later.into_values()).map(|turn| turn.client);
     let histories = waiting.chain(requests.finished).filter_map(Client::into_history).collect();
     Measurement { histories, ..requests.measurement }
 }
@@ -111,13 +114,21 @@ struct RequestLoop {
     plan: Plan,
     place: Option<Place<Vec<Client>>>,
     in_flight: BTreeMap<StreamId, InFlight>,
-    /// Clients that may send a request now, with its intended time.
-    ready: VecDeque<(Client, Instant)>,
+    /// Clients that may send a request now.
+    ready: VecDeque<Turn>,
     /// Clients that wait, by the end of the wait and a serial number.
-    later: BTreeMap<(Instant, u64), (Client, Instant)>,
+    later: BTreeMap<(Instant, u64), Turn>,
+    /// The last serial number in `later`.
     waits: u64,
     finished: Vec<Client>,
     measurement: Measurement,
+}
+
+/// A client between two requests.
+struct Turn {
+    client: Client,
+    /// When the plan wants its next request. The latency counts from then.
+    intended: Instant,
 }
 
 struct InFlight {
@@ -145,32 +156,41 @@ impl RequestLoop {
     async fn run_over(&mut self, caller: &mut Caller) -> std::io::Result<()> {
         loop {
             let now = Instant::now();
-            while let Some(first) = self.later.first_entry().filter(|first| first.key().0 <= now) {
-                self.ready.push_back(first.remove());
-            }
-            while let Some((mut client, intended)) = self.ready.pop_front() {
-                if now >= self.plan.until || intended >= self.plan.until {
-                    self.finished.push(client);
-                    continue;
-                }
-                let next = caller.connection.http().may_open().then(|| client.next_call());
-                let Some(stream) = next.and_then(|call| caller.send(&call)) else {
-                    self.ready.push_front((client, intended));
-                    break;
-                };
-                self.in_flight.insert(stream, InFlight { client, intended, messages: Messages::default() });
-            }
+            self.send_due(caller, now);
+
             let due = self.later.first_key_value().map(|((at, _), _)| *at);
-            match self.place.as_mut().filter(|_| now < self.plan.until) {
-                Some(place) => tokio::select! {
+            match &mut self.place {
+                Some(place) if now < self.plan.until => tokio::select! {
                     biased;
                     turned = caller.connection.turn(due.or(Some(self.plan.until))) => turned?,
                     Some(clients) = place.arrivals.recv() => self.plan_next(clients, Instant::now()),
                 },
-                None if self.in_flight.is_empty() && due.is_none() && self.ready.is_empty() => return Ok(()),
-                None => caller.connection.turn(due).await?,
+                _ if self.in_flight.is_empty() && due.is_none() && self.ready.is_empty() => return Ok(()),
+                _ => caller.connection.turn(due).await?,
             }
             self.take(&mut caller.connection);
+        }
+    }
+
+    /// Buffers a request for each client whose time has come, while the connection allows streams.
+    fn send_due(&mut self, caller: &mut Caller, now: Instant) {
+        while let Some(first) = self.later.first_entry()
+            && first.key().0 <= now
+        {
+            self.ready.push_back(first.remove());
+        }
+        while let Some(Turn { mut client, intended }) = self.ready.pop_front() {
+            if now >= self.plan.until || intended >= self.plan.until {
+                self.finished.push(client);
+                continue;
+            }
+            let stream =
+                if caller.connection.http().may_open() { caller.send(&client.next_call()) } else { None };
+            let Some(stream) = stream else {
+                self.ready.push_front(Turn { client, intended });
+                break;
+            };
+            self.in_flight.insert(stream, InFlight { client, intended, messages: Messages::default() });
         }
     }
 
@@ -181,7 +201,7 @@ impl RequestLoop {
         if !is_connected {
             let waiting = self.ready.drain(..).chain(std::mem::take(&mut self.later).into_values());
             let arrived = std::iter::from_fn(|| place.arrivals.try_recv().ok()).flatten();
-            let clients = waiting.map(|(client, _)| client).chain(arrived).collect();
+            let clients = waiting.map(|turn| turn.client).chain(arrived).collect();
             place.pass_on(clients);
         }
     }
@@ -203,6 +223,7 @@ impl RequestLoop {
                 }
                 Event::Request { .. } | Event::Pong(_) | Event::GoAway { .. } => continue,
             };
+
             let Some(ended) = call_end(&event, connection.http()) else { continue };
             let Some(mut call) = self.in_flight.remove(&stream) else { continue };
             let answer = ended.and_then(|()| match call.messages.next(ANSWER_BYTES_MAX) {
@@ -218,6 +239,7 @@ impl RequestLoop {
                 Err(reason) => self.failed(call.client, &reason, now),
             }
         }
+
         self.plan.count(answered.len() as u64);
         match &self.place {
             Some(place) if !answered.is_empty() => place.pass_on(answered),
@@ -245,7 +267,7 @@ impl RequestLoop {
         for client in clients {
             let intended = self.plan.next_start(now);
             if intended <= now {
-                self.ready.push_back((client, intended));
+                self.ready.push_back(Turn { client, intended });
             } else {
                 self.wait(client, intended.min(self.plan.until), intended);
             }
@@ -254,6 +276,6 @@ impl RequestLoop {
 
     fn wait(&mut self, client: Client, until: Instant, intended: Instant) {
         self.waits += 1;
-        self.later.insert((until, self.waits), (client, intended));
+        self.later.insert((until, self.waits), Turn { client, intended });
     }
 }

@@ -11,14 +11,21 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 /// A connection's place in the ring. The number of clients bounds the queues.
 pub struct Place<T> {
     number: usize,
-    all: Arc<[(UnboundedSender<T>, AtomicBool)]>,
+    all: Arc<[Inbox<T>]>,
     pub arrivals: UnboundedReceiver<T>,
+}
+
+/// A place as the others see it.
+struct Inbox<T> {
+    sender: UnboundedSender<T>,
+    is_connected: AtomicBool,
 }
 
 /// The places of a ring of `count` connections.
 pub fn places<T>(count: usize) -> Vec<Place<T>> {
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..count).map(|_| unbounded_channel()).unzip();
-    let all: Arc<[_]> = senders.into_iter().map(|sender| (sender, AtomicBool::new(true))).collect();
+    let all: Arc<[_]> =
+        senders.into_iter().map(|sender| Inbox { sender, is_connected: AtomicBool::new(true) }).collect();
     let place = |(number, arrivals)| Place { number, all: Arc::clone(&all), arrivals };
     receivers.into_iter().enumerate().map(place).collect()
 }
@@ -26,15 +33,15 @@ pub fn places<T>(count: usize) -> Vec<Place<T>> {
 impl<T> Place<T> {
     /// The ring skips a place while its connection is down.
     pub fn set_connected(&self, is_connected: bool) {
-        self.all[self.number].1.store(is_connected, Ordering::Relaxed);
+        self.all[self.number].is_connected.store(is_connected, Ordering::Relaxed);
     }
 
     /// Hands clients to the next place with a connection, or else to this one.
     pub fn pass_on(&self, clients: T) {
         let mut following = (1..self.all.len()).map(|step| &self.all[(self.number + step) % self.all.len()]);
-        let next = following.find(|(_, is_connected)| is_connected.load(Ordering::Relaxed));
+        let next = following.find(|inbox| inbox.is_connected.load(Ordering::Relaxed));
         // A place is gone only after the end of the run.
-        let _ = next.unwrap_or(&self.all[self.number]).0.send(clients);
+        let _ = next.unwrap_or(&self.all[self.number]).sender.send(clients);
     }
 }
 

@@ -30,8 +30,15 @@ impl Measurement {
     pub fn new() -> Self {
         let latency =
             Histogram::new_with_max(LATENCY_MICROS_MAX, 3).expect("three digits up to a minute fit");
-        let (took, cpu) = (Duration::ZERO, Duration::ZERO);
-        Self { latency, errors: 0, first_error: None, took, cpu, puts: None, histories: Vec::new() }
+        Self {
+            latency,
+            errors: 0,
+            first_error: None,
+            took: Duration::ZERO,
+            cpu: Duration::ZERO,
+            puts: None,
+            histories: Vec::new(),
+        }
     }
 
     /// Counts an answer.

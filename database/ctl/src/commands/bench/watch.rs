@@ -37,15 +37,20 @@ pub async fn measure(
     let (created, mut ready) = mpsc::unbounded_channel();
     let (stop, stopped) = watch::channel(false);
     let mut watching = JoinSet::new();
-    let (count, span) = (callers.len() as u64, Span::prefix(&load.keys.prefix));
+    let count = callers.len() as u64;
+    let span = Span::prefix(&load.keys.prefix);
     for (number, caller) in (0..).zip(callers) {
-        let streams = load.clients / count + u64::from(number < load.clients % count);
+        let has_one_more = number < load.clients % count;
+        let streams = load.clients / count + u64::from(has_one_more);
         let mut watchers =
             Watchers { plan: plan.clone(), created: created.clone(), measurement: Measurement::new() };
-        let (span, mut stopped) = (span.clone(), stopped.clone());
+        let span = span.clone();
+        let mut stopped = stopped.clone();
         watching.spawn(async move {
             tokio::select! {
-                Err(reason) = watchers.run(caller.connection, streams, &span) => watchers.measurement.failed(&reason),
+                Err(reason) = watchers.run(caller.connection, streams, &span) => {
+                    watchers.measurement.failed(&reason);
+                }
                 _ = stopped.changed() => {}
             }
             watchers.measurement
@@ -55,9 +60,11 @@ pub async fn measure(
     for _ in 0..load.clients {
         ready.recv().await;
     }
+
     let rests = Values::letters(load.value.len().saturating_sub(TIME_DIGITS));
     // The writer's time begins when all watchers are ready.
-    let (writing, mut puts) = (Plan::new(plan.until - plan.began, rate), 0);
+    let writing = Plan::new(plan.until - plan.began, rate);
+    let mut puts = 0;
     loop {
         let intended = writing.next_start(Instant::now());
         if rate.is_some() {
@@ -72,6 +79,7 @@ pub async fn measure(
         while writer.wait_for_ends().await? == 0 {}
         puts += 1;
     }
+
     tokio::time::sleep(LAST_EVENTS).await;
     stop.send_replace(true);
     Ok(Measurement { puts: Some(puts), ..Measurement::sum(watching.join_all().await) })
@@ -115,7 +123,8 @@ impl Watchers {
                     self.take(messages)?;
                 }
                 if let Some(ended) = call_end(&event, connection.http()) {
-                    return ended.and(Err("the stream was closed".to_owned()));
+                    ended?;
+                    return Err("the stream was closed".to_owned());
                 }
             }
         }

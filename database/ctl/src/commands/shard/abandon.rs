@@ -32,6 +32,7 @@ impl<'s> Abandonment<'s> {
                 rank + 1
             )));
         }
+
         let running = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
         let mut able = Vec::from_iter(running.map(|peer| peer.member.id));
         let stays = |id: &u64| !survey.intents.leaving.contains(id) && survey.away_seconds(*id).is_none();
@@ -40,14 +41,16 @@ impl<'s> Abandonment<'s> {
         }
         let zones: BTreeMap<NodeId, String> =
             able.into_iter().map(|id| (NodeId(id), survey.zone(id).to_owned())).collect();
+
         let load = |other: usize| {
-            let holders =
-                survey.map.shards[other].target.iter().copied().map(NodeId).filter(|_| other != rank);
-            Load::new(survey.figures(other).unwrap_or_default().bytes, 0, holders.collect())
+            // The lost shard is placed as if it had no holders.
+            let holders: &[u64] = if other == rank { &[] } else { &survey.map.shards[other].target };
+            let bytes = survey.figures(other).unwrap_or_default().bytes;
+            Load::new(bytes, 0, holders.iter().copied().map(NodeId).collect())
         };
         let loads: Vec<Load> = (0..survey.map.shards.len()).map(load).collect();
-        let replicas =
-            place(&loads, &zones, survey.map.copies as usize, None)[rank].iter().map(|id| id.0).collect();
+        let targets = place(&loads, &zones, survey.map.copies as usize, None);
+        let replicas = targets[rank].iter().map(|id| id.0).collect();
         Ok(Abandonment {
             survey,
             request: AbandonRequest { after: survey.map.planned, rank: rank as u32, replicas },
@@ -55,7 +58,8 @@ impl<'s> Abandonment<'s> {
     }
 
     pub fn text(&self) -> String {
-        let (survey, rank) = (self.survey, self.request.rank as usize);
+        let survey = self.survey;
+        let rank = self.request.rank as usize;
         format!(
             "All keys of shard {}, {}, will be given up. {} held it. It begins again without keys, on {}.\n{CONSEQUENCES}",
             rank + 1,

@@ -18,10 +18,11 @@ use super::proposal::Proposal;
 
 /// The longest wait without any progress, unless the user sets another.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// The same if a member that shall get a shard is down. It is enough for a restart.
+/// The longest wait while a member that shall get a shard is down. It is enough for a restart.
 const PATIENCE_WITH_ABSENT: Duration = Duration::from_secs(15);
 /// The pause between two surveys doubles from the first value to the second.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The most plans of one command.
 const ATTEMPTS_MAX: usize = 5;
 
@@ -38,36 +39,55 @@ pub fn confirm() -> Result<(), Failure> {
     // An answer that cannot be read is no consent.
     let is_read = io::stdin().read_line(&mut answer).is_ok();
     let is_yes = is_read && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
-    is_yes.then_some(()).ok_or_else(|| Failure::refused("not confirmed, so nothing was changed"))
+    if !is_yes {
+        return Err(Failure::refused("not confirmed, so nothing was changed"));
+    }
+    Ok(())
 }
 
 /// Sends a plan with its intents. Returns a lower bound of `planned` for the maps that have it.
 pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, Failure> {
-    let (client, map, intents) = (Client::new(options)?, &proposal.survey.map, proposal.intents());
+    let client = Client::new(options)?;
+    let map = &proposal.survey.map;
+    let intents = proposal.intents();
     let plan = proposal.is_change().then(|| proposal.request());
+    let planned = if plan.is_some() { map.planned + 1 } else { map.planned };
+
     // In a divided keyspace both go into one entry, or the planner could act between them.
-    let is_joint = map.divided && intents != IntendRequest::default();
-    if !(is_joint && intend(&client, &IntendRequest { plan: plan.clone(), ..intents.clone() }).await?) {
-        if let Some(plan) = plan.clone() {
-            call!(client, Forbidden, shards.plan(plan)).await?;
-        }
-        if !intend(&client, &intents).await? {
-            note!("A member runs an older version, so the planner may undo this later.");
+    if map.divided && intents != IntendRequest::default() {
+        let joint = IntendRequest { plan: plan.clone(), ..intents.clone() };
+        if intend(&client, &joint).await? {
+            return Ok(planned);
         }
     }
-    Ok(map.planned + u64::from(plan.is_some()))
+
+    if let Some(plan) = plan {
+        call!(client, Forbidden, shards.plan(plan)).await?;
+    }
+    if !intend(&client, &intents).await? {
+        note!("A member runs an older version, so the planner may undo this later.");
+    }
+    Ok(planned)
 }
 
 /// Changes the intents. Returns `false` if some member is too old for them.
 pub async fn intend(client: &Client, request: &IntendRequest) -> Result<bool, Failure> {
+    if *request == IntendRequest::default() {
+        return Ok(true);
+    }
     let send = async |channel| unless_missing(synod_client::shards(channel).intend(request.clone()).await);
-    Ok(*request == IntendRequest::default() || client.call(Repeat::Forbidden, send).await?.is_some())
+    let answer = client.call(Repeat::Forbidden, send).await?;
+    Ok(answer.is_some())
 }
 
 /// Undoes a change of the intents, after a later step of its command was refused.
 pub(crate) async fn take_back(options: &Options, made: IntendRequest) {
     let request = IntendRequest { plan: None, removed: made.added, added: made.removed };
-    if async { intend(&Client::new(options)?, &request).await }.await.is_err() {
+    let is_answered = match Client::new(options) {
+        Ok(client) => intend(&client, &request).await.is_ok(),
+        Err(_) => false,
+    };
+    if !is_answered {
         note!("The command could not take its marks back: see `synod shard list`.");
     }
 }
@@ -90,13 +110,15 @@ pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<
 /// least as new as a plan. Returns the time that this took.
 pub async fn watch(
     options: &Options,
-    (planned, proposal): (u64, &Proposal<'_>),
+    planned: u64,
+    proposal: &Proposal<'_>,
     patience: Duration,
 ) -> Result<Duration, Failure> {
-    let (mut signals, mut line) = (Signals::listen()?, ProgressLine::new());
-    let awaited = (planned, &proposal.awaited()[..]);
+    let mut signals = Signals::listen()?;
+    let mut line = ProgressLine::new();
+    let starts = proposal.awaited();
     let end = tokio::select! {
-        end = follow(options, awaited, patience, &mut line) => end,
+        end = follow(options, planned, &starts, patience, &mut line) => end,
         () = signals.next() => Err("interrupted".to_owned()),
     };
     line.clear();
@@ -109,24 +131,29 @@ pub async fn watch(
 /// Returns the last survey, or the reason if it gives up.
 async fn follow(
     options: &Options,
-    (planned, starts): (u64, &[Bytes]),
+    planned: u64,
+    starts: &[Bytes],
     patience: Duration,
     line: &mut ProgressLine,
 ) -> Result<Survey, String> {
-    let (mut last, mut moved, mut pause) = (Remainder::default(), Instant::now(), PAUSES.0);
+    let mut last = Remainder::default();
+    let mut moved = Instant::now();
+    let mut pause = PAUSE_MIN;
     let mut total = 0;
     loop {
-        let (mut obstacle, mut patience) = (None, patience);
+        let mut obstacle = None;
+        let mut patience = patience;
         match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
             Ok(survey) if survey.map.planned < planned => {}
             Ok(survey) if survey.is_settled() => return Ok(survey),
             Ok(survey) => {
                 let now = Remainder::of(&survey);
                 // Sizes grow with the clients' writes, which is no progress.
-                if (now.copies, now.drops) != (last.copies, last.drops) || now.arrived != last.arrived {
+                if now.copies != last.copies || now.drops != last.drops || now.arrived != last.arrived {
                     moved = Instant::now();
                 }
-                (last, total) = (now, total.max(now.bytes));
+                last = now;
+                total = total.max(now.bytes);
                 if line.is_due() {
                     line.show(&now.line(total));
                 }
@@ -137,12 +164,13 @@ async fn follow(
             }
             Err(failure) => obstacle = failure.message,
         }
+
         if moved.elapsed() >= patience {
             let obstacle = obstacle.map(|obstacle| format!(" ({obstacle})")).unwrap_or_default();
             return Err(format!("no progress for {} s{obstacle}", moved.elapsed().as_secs()));
         }
         tokio::time::sleep(pause).await;
-        pause = PAUSES.1.min(2 * pause);
+        pause = PAUSE_MAX.min(2 * pause);
     }
 }
 
@@ -151,8 +179,11 @@ fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
     let shards = &mut survey.map.shards;
     let rank = |key: &Bytes| shards.partition_point(|shard| shard.start <= *key).saturating_sub(1);
     let awaited: BTreeSet<usize> = keys.iter().map(rank).collect();
-    let others = shards.iter_mut().enumerate().filter(|(rank, _)| !awaited.contains(rank));
-    others.for_each(|(_, shard)| shard.target.clone_from(&shard.replicas));
+    for (rank, shard) in shards.iter_mut().enumerate() {
+        if !awaited.contains(&rank) {
+            shard.target.clone_from(&shard.replicas);
+        }
+    }
     survey
 }
 
@@ -177,7 +208,9 @@ impl Remainder {
             let is_held = survey.shard_at(id, rank).is_some_and(|own| own.held);
             remainder.copies += 1;
             remainder.bytes += bytes.saturating_sub(arrived);
-            remainder.arrived += if is_held { 0 } else { arrived };
+            if !is_held {
+                remainder.arrived += arrived;
+            }
         }
         remainder
     }
@@ -188,7 +221,8 @@ impl Remainder {
             return format!("Removing {}", counted(self.drops, "old replica"));
         }
         let done = total.saturating_sub(self.bytes);
-        let (share, left) = (percent(done, total), counted(self.copies, "replica"));
+        let share = percent(done, total);
+        let left = counted(self.copies, "replica");
         format!("Copied {} of {} ({share} %), {left} to go", size(done), size(total))
     }
 }

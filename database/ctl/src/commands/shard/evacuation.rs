@@ -72,6 +72,7 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
     if is_etcd || is_leaderless || roll.survey.peer(member).is_none() {
         return Ok(IntendRequest::default());
     }
+
     let survey = survey_if_divided(options, &roll).await?;
     let survey = survey.as_ref().unwrap_or(&roll.survey);
     let Removal { account, proposal } = Removal::plan(&roll, survey, member)?;
@@ -81,13 +82,16 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
     let Some(proposal) = proposal else { return Ok(IntendRequest::default()) };
     if survey.answer(member).is_none() {
         // If this fails, the removal makes a plan of its own.
-        return Ok(submit(options, &proposal).await.map(|_| proposal.intents()).unwrap_or_default());
+        let is_accepted = submit(options, &proposal).await.is_ok();
+        return Ok(if is_accepted { proposal.intents() } else { IntendRequest::default() });
     }
+
     let context = format!("{} was not removed", survey.name(member));
     let planned = submit(options, &proposal).await.map_err(|failure| failure.within(&context))?;
     let moved = async {
-        watch(options, (planned, &proposal), PATIENCE).await?;
-        check_outcome(&call_roll(options, member).await?, member, &proposal)
+        watch(options, planned, &proposal, PATIENCE).await?;
+        let roll = call_roll(options, member).await?;
+        check_outcome(&roll, member, &proposal)
     };
     if let Err(failure) = moved.await {
         // A command that has only stopped waiting leaves its plan to the cluster.
@@ -126,6 +130,7 @@ impl<'s> Removal<'s> {
             check_copies(roll, member, None)?;
             return Ok(Removal { account: String::new(), proposal: None });
         }
+
         let is_running = survey.answer(member).is_some();
         let mut proposal = Proposal::new(survey);
         proposal.assessment = roll.outlook.assessment.clone().unwrap_or_default();
@@ -146,6 +151,7 @@ impl<'s> Removal<'s> {
             };
             return Ok(Removal { account, proposal: Some(proposal) });
         }
+
         check_copies(roll, member, None)?;
         let account = format!(
             "{name} holds {shards} and does not answer. The cluster will copy them from other members."
@@ -202,7 +208,7 @@ fn check_outcome(roll: &Roll, member: u64, proposal: &Proposal<'_>) -> Result<()
 fn ranks_of(survey: &Survey, member: u64) -> Vec<usize> {
     let shards = survey.map.shards.iter().enumerate();
     shards
-        .filter(|(_, it)| it.replicas.contains(&member) || it.target.contains(&member))
+        .filter(|(_, shard)| shard.replicas.contains(&member) || shard.target.contains(&member))
         .map(|(rank, _)| rank)
         .collect()
 }

@@ -47,8 +47,11 @@ impl Members {
 }
 
 pub fn parse_absence(text: &str) -> Result<Duration, String> {
-    let time = Some(duration::parse(text)?).filter(|time| (1..=AWAY_SECONDS_MAX).contains(&time.as_secs()));
-    time.ok_or_else(|| format!("expected a time from 1s to {}h, such as 30m", AWAY_SECONDS_MAX / 3_600))
+    let time = duration::parse(text)?;
+    if !(1..=AWAY_SECONDS_MAX).contains(&time.as_secs()) {
+        return Err(format!("expected a time from 1s to {}h, such as 30m", AWAY_SECONDS_MAX / 3_600));
+    }
+    Ok(time)
 }
 
 /// A change of the intents, with the sentences that say what it means.
@@ -77,6 +80,7 @@ impl Announcement {
         } else {
             announcement.text += "The keyspace is whole, so no absence makes the cluster copy anything.";
         }
+
         let verdict = Verdict::on_stop(roll, ids);
         announcement.may_stop = Some(verdict.is_yes());
         if !verdict.is_yes() {
@@ -101,7 +105,8 @@ impl Announcement {
 
     /// Without `ranks`, it is about all shards.
     pub fn unpin(survey: &Survey, ranks: &[usize]) -> Announcement {
-        let (IntentList { boundaries, pinned, .. }, shards) = (&survey.intents, &survey.map.shards);
+        let IntentList { boundaries, pinned, .. } = &survey.intents;
+        let shards = &survey.map.shards;
         let mut ranks =
             Vec::from_iter((0..shards.len()).filter(|rank| ranks.is_empty() || ranks.contains(rank)));
         ranks.retain(|rank| {

@@ -1,7 +1,5 @@
 //! The output of `synod shard list`: a table of the shards and one of the members, or JSON.
 
-use std::fmt::Write as _;
-
 use synod_cli_support::Failure;
 use synod_client::json::{self, Object};
 use synod_client::survey::{Figures, Peer, Survey, leavers, receivers};
@@ -27,60 +25,90 @@ impl Answer for Survey {
         }
         let mut text = Vec::new();
         for table in [shard_table(self, out.style.is_hexadecimal), member_table(self)] {
-            if out.format == Format::Table { table.write(&mut text) } else { table.write_plain(&mut text) }?;
+            if out.format == Format::Table {
+                table.write(&mut text)?;
+            } else {
+                table.write_plain(&mut text)?;
+            }
             text.push(b'\n');
         }
-        text.extend_from_slice(if self.map.divided { b"" } else { WHOLE.as_bytes() });
+        if !self.map.divided {
+            text.extend_from_slice(WHOLE.as_bytes());
+        }
         out.line(String::from_utf8_lossy(&text).trim_end())
     }
 }
 
 fn shard_table(survey: &Survey, is_hexadecimal: bool) -> Table {
-    let row = |rank: usize| {
-        let shard = &survey.map.shards[rank];
-        let mut start = words::key(&shard.start);
-        if is_hexadecimal && rank > 0 {
-            start.clear();
-            shard.start.iter().for_each(|byte| write!(start, "\\x{byte:02x}").unwrap_or_default());
-        }
-        let figures = survey.figures(rank).map_or_else(
-            || ["-"; 3].map(str::to_owned),
-            |of| [grouped(of.keys), size(of.bytes), format!("{}/s", grouped(of.changes))],
-        );
-        let notes =
-            [note(survey, rank), pin(survey, rank).to_owned()].into_iter().filter(|note| !note.is_empty());
-        let place = [survey.names(&shard.replicas).join(" "), Vec::from_iter(notes).join("; ")];
-        [(rank + 1).to_string(), start].into_iter().chain(figures).chain(place).collect()
+    let rows = (0..survey.map.shards.len()).map(|rank| shard_row(survey, rank, is_hexadecimal));
+    Table::new("shard,from,keys,size,changes,held by,note", rows)
+}
+
+fn shard_row(survey: &Survey, rank: usize, is_hexadecimal: bool) -> Vec<String> {
+    let shard = &survey.map.shards[rank];
+    let start = if is_hexadecimal && rank > 0 {
+        shard.start.iter().map(|byte| format!("\\x{byte:02x}")).collect()
+    } else {
+        words::key(&shard.start)
     };
-    Table::new("shard,from,keys,size,changes,held by,note", (0..survey.map.shards.len()).map(row))
+    let [keys, bytes, changes] = match survey.figures(rank) {
+        Some(of) => [grouped(of.keys), size(of.bytes), format!("{}/s", grouped(of.changes))],
+        None => ["-"; 3].map(str::to_owned),
+    };
+    let holders = survey.names(&shard.replicas).join(" ");
+    let mut notes = vec![note(survey, rank), pin(survey, rank).to_owned()];
+    notes.retain(|note| !note.is_empty());
+    vec![(rank + 1).to_string(), start, keys, bytes, changes, holders, notes.join("; ")]
 }
 
 fn member_table(survey: &Survey) -> Table {
-    let row = |peer: &Peer| {
-        let id = peer.member.id;
-        let (count, bytes) = share(survey, id);
-        let zone = Some(survey.zone(id)).filter(|zone| !zone.is_empty()).unwrap_or("-");
-        let (store, quota, note) = match &peer.answer {
-            Ok(answer) => {
-                let quota = if answer.quota_bytes == 0 { "none".into() } else { size(answer.quota_bytes) };
-                let notes = peer
-                    .member
-                    .is_learner
-                    .then(|| "learner".to_owned())
-                    .into_iter()
-                    .chain(fullness(survey, id));
-                (size(answer.store_bytes), quota, notes.collect::<Vec<_>>().join("; "))
-            }
-            Err(reason) => ("-".into(), "-".into(), reason.clone()),
-        };
-        let leaving = survey.intents.leaving.contains(&id).then(|| "leaving".to_owned());
-        let away = survey.away_seconds(id).map(|seconds| format!("away for {}", words::time(seconds)));
-        let note =
-            Vec::from_iter(leaving.into_iter().chain(away).chain(Some(note).filter(|note| !note.is_empty())))
-                .join("; ");
-        vec![survey.name(id), zone.into(), count.to_string(), size(bytes), store, quota, note]
+    let rows = survey.peers.iter().map(|peer| member_row(survey, peer));
+    Table::new("member,zone,shards,size,used,quota,note", rows)
+}
+
+fn member_row(survey: &Survey, peer: &Peer) -> Vec<String> {
+    let id = peer.member.id;
+    let (count, bytes) = share(survey, id);
+    let zone = match survey.zone(id) {
+        "" => "-",
+        zone => zone,
     };
-    Table::new("member,zone,shards,size,used,quota,note", survey.peers.iter().map(row))
+    let [store, quota] = match &peer.answer {
+        Ok(own) if own.quota_bytes == 0 => [size(own.store_bytes), "none".into()],
+        Ok(own) => [size(own.store_bytes), size(own.quota_bytes)],
+        Err(_) => ["-".into(), "-".into()],
+    };
+    vec![
+        survey.name(id),
+        zone.into(),
+        count.to_string(),
+        size(bytes),
+        store,
+        quota,
+        member_note(survey, peer),
+    ]
+}
+
+fn member_note(survey: &Survey, peer: &Peer) -> String {
+    let id = peer.member.id;
+    let mut notes = Vec::new();
+    if survey.intents.leaving.contains(&id) {
+        notes.push("leaving".to_owned());
+    }
+    if let Some(seconds) = survey.away_seconds(id) {
+        notes.push(format!("away for {}", words::time(seconds)));
+    }
+    match &peer.answer {
+        Ok(_) => {
+            if peer.member.is_learner {
+                notes.push("learner".to_owned());
+            }
+            notes.extend(fullness(survey, id));
+        }
+        Err(reason) if reason.is_empty() => {}
+        Err(reason) => notes.push(reason.clone()),
+    }
+    notes.join("; ")
 }
 
 /// Such as `97 % full`, for a member that is at or near its quota.
@@ -110,24 +138,36 @@ fn note(survey: &Survey, rank: usize) -> String {
     let mut notes = Vec::new();
     let up = shard.replicas.iter().filter(|id| survey.is_up(**id)).count();
     let silent = survey.names(shard.replicas.iter().filter(|id| survey.answer(**id).is_none()));
-    match up {
-        0 => notes.push("unavailable".to_owned()),
-        _ if survey.map.divided && 2 * up <= shard.replicas.len() => {
-            notes.push("takes no changes".to_owned())
-        }
-        _ => {}
+    if up == 0 {
+        notes.push("unavailable".to_owned());
+    } else if survey.map.divided && 2 * up <= shard.replicas.len() {
+        notes.push("takes no changes".to_owned());
     }
     if !silent.is_empty() {
         notes.push(format!("{} {} not answer", listed(&silent), verb(silent.len(), "does", "do")));
     }
-    let full = shard.replicas.iter().filter(|_| survey.map.divided);
-    notes.extend(full.filter_map(|id| Some(format!("{} is {}", survey.name(*id), fullness(survey, *id)?))));
-    let is_behind = |id: &&u64| survey.shard_at(**id, rank).is_some_and(|own| !own.held);
-    notes.extend(shard.replicas.iter().filter(is_behind).map(|id| survey.name(*id) + " is catching up"));
-    notes.extend(receivers(shard).map(|id| match (survey.obstacle(rank, id), survey.copied(rank, id)) {
-        (Some(obstacle), _) => format!("cannot be copied to {}: {obstacle}", survey.name(id)),
-        (None, (part, all)) => format!("being copied to {}: {} %", survey.name(id), percent(part, all)),
-    }));
+    if survey.map.divided {
+        for id in &shard.replicas {
+            if let Some(fullness) = fullness(survey, *id) {
+                notes.push(format!("{} is {fullness}", survey.name(*id)));
+            }
+        }
+    }
+
+    for id in &shard.replicas {
+        if survey.shard_at(*id, rank).is_some_and(|own| !own.held) {
+            notes.push(survey.name(*id) + " is catching up");
+        }
+    }
+    for id in receivers(shard) {
+        let name = survey.name(id);
+        if let Some(obstacle) = survey.obstacle(rank, id) {
+            notes.push(format!("cannot be copied to {name}: {obstacle}"));
+        } else {
+            let (part, all) = survey.copied(rank, id);
+            notes.push(format!("being copied to {name}: {} %", percent(part, all)));
+        }
+    }
     let leaving: Vec<u64> = leavers(shard).collect();
     if !leaving.is_empty() {
         notes.push(format!("leaving {}", listed(&survey.names(&leaving))));
@@ -139,43 +179,51 @@ fn note(survey: &Survey, rank: usize) -> String {
 }
 
 fn to_json(survey: &Survey) -> String {
-    let names = |ids: &[u64]| json::list(survey.names(ids).iter().map(|name| json::string(name)));
-    let shards = survey.map.shards.iter().enumerate().map(|(rank, shard)| {
-        let mut object =
-            Object::new().number("shard", rank as u64 + 1).raw("start", &json::bytes(&shard.start));
-        if let Some(of) = survey.figures(rank) {
-            object = object.number_always("keys", of.keys).number_always("bytes", of.bytes);
-            object = object.number_always("changes_per_second", of.changes);
-        }
-        let object = object.raw("replicas", &names(&shard.replicas)).raw("target", &names(&shard.target));
-        object.text("note", &note(survey, rank)).text("pin", pin(survey, rank)).finish()
-    });
-    let members = survey.peers.iter().map(|peer| {
-        let id = peer.member.id;
-        let (count, bytes) = share(survey, id);
-        let object = Object::new()
-            .text("id", &format!("{id:x}"))
-            .text("name", &survey.name(id))
-            .text("zone", survey.zone(id))
-            .raw("answers", &peer.answer.is_ok().to_string())
-            .raw("leaving", &survey.intents.leaving.contains(&id).to_string())
-            .number("away_seconds", survey.away_seconds(id).unwrap_or(0))
-            .number_always("shards", count as u64)
-            .number_always("bytes", bytes);
-        match &peer.answer {
-            Ok(own) => object.number("store_bytes", own.store_bytes).number("quota_bytes", own.quota_bytes),
-            Err(reason) => object.text("reason", reason),
-        }
-        .finish()
-    });
     Object::new()
         .text("schema", SCHEMA)
         .raw("divided", &survey.map.divided.to_string())
         .raw("settled", &survey.is_settled().to_string())
         .number("copies", survey.map.copies)
-        .list("shards", shards)
-        .list("members", members)
+        .list("shards", (0..survey.map.shards.len()).map(|rank| shard_json(survey, rank)))
+        .list("members", survey.peers.iter().map(|peer| member_json(survey, peer)))
         .finish()
+}
+
+fn shard_json(survey: &Survey, rank: usize) -> String {
+    let shard = &survey.map.shards[rank];
+    let names = |ids: &[u64]| json::list(survey.names(ids).iter().map(|name| json::string(name)));
+    let mut object = Object::new().number("shard", rank as u64 + 1).raw("start", &json::bytes(&shard.start));
+    if let Some(of) = survey.figures(rank) {
+        object = object
+            .number_always("keys", of.keys)
+            .number_always("bytes", of.bytes)
+            .number_always("changes_per_second", of.changes);
+    }
+    object
+        .raw("replicas", &names(&shard.replicas))
+        .raw("target", &names(&shard.target))
+        .text("note", &note(survey, rank))
+        .text("pin", pin(survey, rank))
+        .finish()
+}
+
+fn member_json(survey: &Survey, peer: &Peer) -> String {
+    let id = peer.member.id;
+    let (count, bytes) = share(survey, id);
+    let object = Object::new()
+        .text("id", &format!("{id:x}"))
+        .text("name", &survey.name(id))
+        .text("zone", survey.zone(id))
+        .raw("answers", &peer.answer.is_ok().to_string())
+        .raw("leaving", &survey.intents.leaving.contains(&id).to_string())
+        .number("away_seconds", survey.away_seconds(id).unwrap_or(0))
+        .number_always("shards", count as u64)
+        .number_always("bytes", bytes);
+    let object = match &peer.answer {
+        Ok(own) => object.number("store_bytes", own.store_bytes).number("quota_bytes", own.quota_bytes),
+        Err(reason) => object.text("reason", reason),
+    };
+    object.finish()
 }
 
 fn to_fields(survey: &Survey) -> Fields {

@@ -293,7 +293,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let options = context.client_options()?;
     match (&arguments.action, context.printer().format) {
         (Action::List, _) => {
-            return context.printer().finish(&block_on(Survey::take(&options, Freshness::Any))?);
+            let answer = block_on(Survey::take(&options, Freshness::Any))?;
+            return context.printer().finish(&answer);
         }
         (_, Format::Fields) => return Err(Failure::unsupported_format("fields")),
         (_, Format::Protobuf) => return Err(Failure::unsupported_format("protobuf")),
@@ -303,7 +304,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         Action::List => unreachable!("a list is printed above"),
         Action::Auto { mode, .. } => block_on(auto(context, &options, *mode)),
         Action::Abandon { shard, dry_run, yes } => {
-            block_on(abandon(context, &options, *shard, (*dry_run, *yes)))
+            block_on(abandon(context, &options, *shard, *dry_run, *yes))
         }
         Action::Away { members, time } => {
             let roll = block_on(Roll::call(&options))?;
@@ -338,15 +339,18 @@ async fn announce(
     options: &Options,
     make: impl Fn(&Survey) -> Result<Announcement, Failure>,
 ) -> Result<Exit, Failure> {
-    let announcement = make(&Survey::take(options, Freshness::Current).await?)?;
-    if !intend(&Client::new(options)?, &announcement.request).await? {
+    let survey = Survey::take(options, Freshness::Current).await?;
+    let announcement = make(&survey)?;
+    let client = Client::new(options)?;
+    if !intend(&client, &announcement.request).await? {
         return Err(Failure::refused("a member does not have this command: upgrade all members first"));
     }
     context.printer().finish(&announcement)
 }
 
 async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Result<Exit, Failure> {
-    let (client, mut printer) = (Client::new(options)?, context.printer());
+    let client = Client::new(options)?;
+    let mut printer = context.printer();
     let request =
         AutoRequest { mode: mode.map(|mode| format!("{mode:?}").to_lowercase()).unwrap_or_default() };
     let send =
@@ -355,8 +359,10 @@ async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Resul
     let is_divided = call!(client, Allowed, shards.replicas(ReplicasRequest {})).await?.divided;
     if printer.format == Format::Json {
         let object = Object::new().text("schema", "synod.auto/1").text("mode", &mode);
-        return printer.line(object.raw("divided", &is_divided.to_string()).finish()).map(|()| Exit::Fine);
+        printer.line(object.raw("divided", &is_divided.to_string()).finish())?;
+        return Ok(Exit::Fine);
     }
+
     let meaning = match mode.as_str() {
         "off" => "the cluster changes its shards only on command",
         "repair" => {
@@ -375,16 +381,21 @@ async fn abandon(
     context: &Context,
     options: &Options,
     shard: usize,
-    (dry_run, yes): (bool, bool),
+    dry_run: bool,
+    yes: bool,
 ) -> Result<Exit, Failure> {
     let survey = Survey::take(options, Freshness::Current).await?;
-    let (order, mut printer) = (Abandonment::new(&survey, survey.rank(shard)?)?, context.printer());
+    let rank = survey.rank(shard)?;
+    let order = Abandonment::new(&survey, rank)?;
+    let mut printer = context.printer();
     printer.print(&order)?;
     if dry_run {
         return Ok(Exit::Fine);
-    } else if !yes {
+    }
+    if !yes {
         confirm()?;
     }
+
     let send = async |channel| {
         client::shards(channel).abandon(order.request.clone()).await.map_err(name_missing_method)
     };
@@ -418,6 +429,7 @@ async fn change(
     if manner.dry_run {
         return Ok(Exit::Fine);
     }
+
     let is_change = proposal.is_change() || proposal.then_merge.is_some();
     if is_change && !manner.yes {
         confirm()?;
@@ -426,10 +438,7 @@ async fn change(
     if !is_change && proposal.awaited().is_empty() {
         return Ok(Exit::Fine);
     }
-    let unfinished = |failure: Failure| match proposal.then_merge {
-        Some(_) => Failure { message: failure.message.map(|text| format!("{text} {NOT_MERGED}")), ..failure },
-        None => failure,
-    };
+
     if manner.no_wait {
         let merge = if proposal.then_merge.is_some() { NOT_MERGED } else { "" };
         note!("{}", format!("The cluster has accepted the plan. {GOES_ON} {merge}").trim_end());
@@ -442,7 +451,11 @@ async fn change(
             take_back(options, proposal.intents()).await;
             return Err(failure);
         }
-        Err(failure) => return Err(unfinished(failure)),
+        Err(failure) if proposal.then_merge.is_some() => {
+            let message = failure.message.map(|text| format!("{text} {NOT_MERGED}"));
+            return Err(Failure { message, ..failure });
+        }
+        Err(failure) => return Err(failure),
     };
     if printer.format == Format::Simple {
         printer.line(format_args!("Done after {:.1} s.", took.as_secs_f64()))?;
@@ -457,11 +470,12 @@ async fn finish(
     proposal: &Proposal<'_>,
     patience: Duration,
 ) -> Result<Duration, Failure> {
-    let took = watch(options, (planned, proposal), patience).await?;
+    let took = watch(options, planned, proposal, patience).await?;
     if let Some(start) = &proposal.then_merge {
         insist(async || {
             let survey = Survey::take(options, Freshness::Current).await?;
-            submit(options, &Proposal::finish_merge(&survey, start)?).await
+            let merge = Proposal::finish_merge(&survey, start)?;
+            submit(options, &merge).await
         })
         .await?;
     }
@@ -515,7 +529,8 @@ async fn propose<'s>(
 async fn assessment(options: &Options, survey: &Survey, leader: Option<u64>) -> Option<Assessment> {
     let leader = survey.peer(leader?).filter(|peer| peer.answer.is_ok())?;
     let client = Client::with_endpoints(options, &leader.member.client_ur_ls).ok()?;
-    client.call(Repeat::Allowed, Summary::ask).await.ok()?.outlook?.assessment
+    let summary = client.call(Repeat::Allowed, Summary::ask).await.ok()?;
+    summary.outlook?.assessment
 }
 
 /// Cuts the shards that are too large for an even spread, at keys that a holder of each names.
@@ -536,16 +551,17 @@ async fn cut_large_shards(
         let (start, end) = survey.range(rank);
         let samples = (pieces * placement::SAMPLES_PER_PIECE).min(SAMPLES_MAX) as u32;
         let request = CutRequest { start: start.clone(), end, pieces: samples };
+
         let holders = Client::with_endpoints(options, &urls)?;
-        let send = async |channel: client::Channel| match client::shards(channel.clone())
-            .sample(request.clone())
-            .await
-        {
-            // An earlier version has only cuts, which misjudge large values.
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                client::shards(channel).cut(request.clone()).await
+        let send = async |channel: client::Channel| {
+            let sample = client::shards(channel.clone()).sample(request.clone()).await;
+            match sample {
+                // An earlier version has only cuts, which misjudge large values.
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    client::shards(channel).cut(request.clone()).await
+                }
+                sample => sample,
             }
-            sample => sample,
         };
         let samples = holders.call_patiently(Repeat::Allowed, send).await;
         let samples = samples.map_err(|failure| failure.within(&format!("cannot cut shard {}", rank + 1)))?;

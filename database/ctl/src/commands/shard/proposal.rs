@@ -43,9 +43,11 @@ pub struct Proposal<'s> {
     lines: Vec<String>,
     /// The first keys of the shards that the command is about; `None` for all.
     focus: Option<Vec<Bytes>>,
-    /// The members that shall be leaving, and the boundaries that the command pins.
+    /// The members that shall be leaving.
     leaving: BTreeSet<u64>,
+    /// The boundaries that the command pins.
     boundaries: Vec<Bytes>,
+    /// Whether a pinned shard may move, and lose its pin for that.
     may_unpin: bool,
     /// The least important aim for which shards move.
     pub last_aim: Aim,
@@ -56,11 +58,13 @@ pub struct Proposal<'s> {
 impl<'s> Proposal<'s> {
     /// The plan that changes nothing.
     pub fn new(survey: &'s Survey) -> Self {
-        let current = |ids: &[u64]| ids.iter().copied().filter(|id| survey.peer(*id).is_some()).collect();
+        let current = |ids: &[u64]| -> BTreeSet<u64> {
+            ids.iter().copied().filter(|id| survey.peer(*id).is_some()).collect()
+        };
         let shards = survey.map.shards.iter().enumerate().map(|(rank, shard)| {
             let of = survey.figures(rank).unwrap_or_default();
-            let (replicas, target): (BTreeSet<u64>, BTreeSet<u64>) =
-                (current(&shard.replicas), current(&shard.target));
+            let replicas = current(&shard.replicas);
+            let target = current(&shard.target);
             let target = if target.is_empty() { replicas.clone() } else { target };
             Planned {
                 start: shard.start.clone(),
@@ -95,17 +99,20 @@ impl<'s> Proposal<'s> {
             )));
         }
         self.copies = copies;
-        self.lines.extend(match copies {
-            1 => Some("With 1 copy, the keys of a member are lost with its disk.".to_owned()),
-            2 => Some("With 2 copies, a shard takes no changes while either of them is down.".to_owned()),
-            _ => None,
-        });
+        match copies {
+            1 => self.lines.push("With 1 copy, the keys of a member are lost with its disk.".to_owned()),
+            2 => self
+                .lines
+                .push("With 2 copies, a shard takes no changes while either of them is down.".to_owned()),
+            _ => {}
+        }
         Ok(())
     }
 
     /// Makes this plan a rebalance, after which exactly these members are leaving.
     pub fn rebalance_without(&mut self, leavers: &[u64]) {
-        (self.leaving, self.may_unpin) = (leavers.iter().copied().collect(), true);
+        self.leaving = leavers.iter().copied().collect();
+        self.may_unpin = true;
     }
 
     /// The members that may hold shards.
@@ -117,7 +124,8 @@ impl<'s> Proposal<'s> {
         }
         if stays_whole && members.len() <= self.copies as usize {
             // A division would be for ever, and would relieve nobody.
-            let (copies, members) = (counted(self.copies as usize, "copy"), counted(members.len(), "member"));
+            let copies = counted(self.copies as usize, "copy");
+            let members = counted(members.len(), "member");
             self.lines.push(format!(
                 "With {members} and {copies} of each key, every member holds all keys. Add members to \
                  spread them."
@@ -207,35 +215,33 @@ impl<'s> Proposal<'s> {
     /// The members that may hold shards. The account says why others get none.
     fn available(&mut self) -> Result<Vec<u64>, Failure> {
         for peer in self.survey.peers.iter().filter(|peer| !self.leaving.contains(&peer.member.id)) {
-            let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
+            let id = peer.member.id;
+            let name = self.survey.name(peer.member.id);
             let held = self.shards.iter().filter(|shard| shard.target.contains(&id)).count();
-            match &peer.answer {
-                _ if peer.member.is_learner => {
-                    self.lines.push(format!("{name} is a learner, and gets no shards."))
-                }
+            let line = match &peer.answer {
+                _ if peer.member.is_learner => format!("{name} is a learner, and gets no shards."),
                 _ if self.survey.away_seconds(id).is_some() => {
-                    self.lines
-                        .push(format!("{name} is away, so it is not replaced and gets no further shards."));
+                    format!("{name} is away, so it is not replaced and gets no further shards.")
                 }
                 Ok(_) if self.assessment.lack_room.contains(&id) => {
-                    self.lines.push(format!("{name} is full, and gets no further shards."));
+                    format!("{name} is full, and gets no further shards.")
                 }
-                Ok(_) if self.assessment.unreliable.contains(&id) => self.lines.push(format!(
+                Ok(_) if self.assessment.unreliable.contains(&id) => format!(
                     "{name} is damaged, stays behind or keeps failing, so it gets no shards that others can take."
-                )),
-                Ok(_) => {}
+                ),
+                Ok(_) => continue,
                 Err(reason) if self.survey.is_up(id) => {
                     return Err(Failure::refused(format!(
                         "{name} is in touch with the cluster, but does not answer this command ({reason}): \
                          try again, or leave it out with `synod shard rebalance --without {name}`"
                     )));
                 }
-                Err(_) if held > 0 && self.survey.map.divided => self.lines.push(format!(
-                    "{name} is down. Other members take its place in {}.",
-                    counted(held, "shard")
-                )),
-                Err(_) => self.lines.push(format!("{name} is down, and gets no shards.")),
-            }
+                Err(_) if held > 0 && self.survey.map.divided => {
+                    format!("{name} is down. Other members take its place in {}.", counted(held, "shard"))
+                }
+                Err(_) => format!("{name} is down, and gets no shards."),
+            };
+            self.lines.push(line);
         }
         Ok(self.rebalance(None).holders().into_keys().map(|id| id.0).collect())
     }
@@ -266,6 +272,7 @@ impl<'s> Proposal<'s> {
         });
         let rebalance = self.rebalance(leader);
         let targets = rebalance.targets(pieces.collect()).map_err(|refusal| self.explain(refusal))?;
+
         let mut stranded = Vec::new();
         for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
             if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
@@ -284,16 +291,22 @@ impl<'s> Proposal<'s> {
             self.lines
                 .push(format!("No member that holds {shards} is up, so there is nothing to copy from."));
         }
-        self.describe_spread(
-            &rebalance.holders().into_iter().map(|(id, member)| (id, member.zone)).collect(),
-        );
-        let least_of_others =
-            |id| members.iter().filter(|other| **other != id).map(|other| self.share(*other)).min();
-        let is_spared =
-            |id: &u64| members.contains(id) && Some(self.share(*id) / 2 * 3) < least_of_others(*id);
-        let spared = leader.filter(is_spared).map(|id| survey.name(id));
-        self.lines.extend(spared.map(|name| format!("{name} gets the least, because it leads.")));
+
+        let zones = rebalance.holders().into_iter().map(|(id, member)| (id, member.zone)).collect();
+        self.describe_spread(&zones);
+        if let Some(leader) = leader
+            && self.is_spared(leader, members)
+        {
+            self.lines.push(format!("{} gets the least, because it leads.", survey.name(leader)));
+        }
         Ok(())
+    }
+
+    /// Whether one of the `members` shall hold less than two thirds of what each other one holds.
+    fn is_spared(&self, id: u64, members: &[u64]) -> bool {
+        let others = members.iter().filter(|other| **other != id);
+        let least_of_others = others.map(|other| self.share(*other)).min();
+        members.contains(&id) && least_of_others.is_some_and(|least| self.share(id) / 2 * 3 < least)
     }
 
     fn explain(&self, refusal: Refusal) -> Failure {
@@ -326,7 +339,8 @@ impl<'s> Proposal<'s> {
 
     fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
         let shares = || zones.keys().map(|member| self.share(member.0));
-        let (least, most) = (size(shares().min().unwrap_or(0)), size(shares().max().unwrap_or(0)));
+        let least = size(shares().min().unwrap_or(0));
+        let most = size(shares().max().unwrap_or(0));
         let each = if least == most { most } else { format!("{least} to {most}") };
         let total = size(self.shards.iter().map(|shard| shard.bytes).sum());
         let copies = zones.len().min(self.copies as usize);
@@ -340,6 +354,7 @@ impl<'s> Proposal<'s> {
             counted(copies, "copy"),
             counted(self.shards.len(), "shard"),
         ));
+
         if self.shards.len() * copies < zones.len() {
             let advice = "There are too few shards for all members. Rebalance again when there are more \
                           keys, or name boundaries with `synod shard split`.";
@@ -360,23 +375,27 @@ impl<'s> Proposal<'s> {
             )));
         }
         if self.shards.len() + keys.len() > SHARDS_MAX {
-            let (most, found) =
-                (grouped(SHARDS_MAX as u64), grouped((self.shards.len() + keys.len()) as u64));
+            let most = grouped(SHARDS_MAX as u64);
+            let found = grouped((self.shards.len() + keys.len()) as u64);
             return Err(Failure::refused(format!(
                 "expected at most {most} shards, but there would be {found}"
             )));
         }
-        (self.focus, self.boundaries) = (Some(Vec::new()), keys.iter().cloned().collect());
+
+        self.focus = Some(Vec::new());
+        self.boundaries = keys.iter().cloned().collect();
         for key in keys {
             let rank = self.shards.partition_point(|shard| shard.start <= key).saturating_sub(1);
-            let (shown, shard) = (words::key(&key), &self.shards[rank]);
+            let shown = words::key(&key);
+            let shard = &self.shards[rank];
             if shard.start == key {
                 self.lines.push(format!("Shard {} begins at {shown} already.", rank + 1));
                 continue;
             }
-            let holders = match self.survey.map.divided {
-                true => listed(&self.survey.names(&shard.target)),
-                false => "all members".to_owned(),
+            let holders = if self.survey.map.divided {
+                listed(&self.survey.names(&shard.target))
+            } else {
+                "all members".to_owned()
             };
             self.lines.push(format!("A new shard {} will begin at {shown}, on {holders}.", rank + 2));
             // Both parts stay together, so it does not matter which of them has the bytes.
@@ -387,7 +406,8 @@ impl<'s> Proposal<'s> {
 
     /// Joins a shard with the next one, or brings the two to the same members first.
     pub fn merge(&mut self, rank: usize) -> Result<(), Failure> {
-        let (first, second) = (rank + 1, rank + 2);
+        let first = rank + 1;
+        let second = rank + 2;
         let Some([one, next]) = self.shards.get(rank..rank + 2) else {
             return Err(Failure::usage(format!(
                 "shard {first} is the last one: expected a shard that can be joined with the next"
@@ -395,10 +415,12 @@ impl<'s> Proposal<'s> {
         };
         self.focus = Some(vec![one.start.clone(), next.start.clone()]);
         let (moved, other) = if one.bytes < next.bytes { (rank, rank + 1) } else { (rank + 1, rank) };
-        let target = &self.shards[other].target;
-        let (target, bytes) = (target.clone(), one.bytes + next.bytes);
-        let (start, holders) = (words::key(&one.start), listed(&self.survey.names(&target)));
+        let target = self.shards[other].target.clone();
+        let bytes = one.bytes + next.bytes;
+        let start = words::key(&one.start);
+        let holders = listed(&self.survey.names(&target));
         let line = format!("Shards {first} and {second} will be one shard of {} from {start}", size(bytes));
+
         if one.replicas == next.replicas {
             self.lines.push(format!("{line}, on {holders}."));
             self.shards.remove(rank + 1);
@@ -410,7 +432,8 @@ impl<'s> Proposal<'s> {
             self.shards[rank + 1].target.clone_from(&target);
             self.shards[rank + 1].is_pinned = true;
         }
-        (self.shards[rank].target, self.shards[rank].is_pinned) = (target, self.survey.map.divided);
+        self.shards[rank].target = target;
+        self.shards[rank].is_pinned = self.survey.map.divided;
         Ok(())
     }
 
@@ -432,6 +455,7 @@ impl<'s> Proposal<'s> {
                 return refuse(format!("most replicas of shard {} are down; start them first", rank + 1));
             }
         }
+
         let shard = &self.shards[moved];
         let target = &self.shards[other].target;
         if target.len() < shard.target.len() || running(target) < running(&shard.target) {
@@ -442,8 +466,9 @@ impl<'s> Proposal<'s> {
             let limit = i128::from(self.member(*id).limit_bytes());
             if self.leaving.contains(id) || survey.away_seconds(*id).is_some() {
                 return refuse(format!("{name} is leaving or away; run `synod shard back {name}` first"));
-            } else if limit > 0 && i128::from(self.share(*id) + shard.bytes) * 100 > limit * FILL_PERCENT_MAX
-            {
+            }
+            let bytes = i128::from(self.share(*id) + shard.bytes);
+            if limit > 0 && bytes * 100 > limit * FILL_PERCENT_MAX {
                 return refuse(format!(
                     "{name} would be more than {FILL_PERCENT_MAX} % full; make room first"
                 ));
@@ -455,8 +480,10 @@ impl<'s> Proposal<'s> {
     /// The second step of a merge; see [`Proposal::then_merge`].
     pub fn finish_merge(survey: &'s Survey, start: &Bytes) -> Result<Self, Failure> {
         let mut proposal = Proposal::new(survey);
-        let rank = survey.map.shards.iter().skip(1).position(|shard| shard.start == start);
-        rank.map(|rank| proposal.merge(rank)).transpose()?;
+        // With the first shard skipped, a position is the rank of the shard before.
+        if let Some(rank) = survey.map.shards.iter().skip(1).position(|shard| shard.start == start) {
+            proposal.merge(rank)?;
+        }
         if proposal.then_merge.is_some() {
             return Err(Failure::refused("the shards have been moved apart meanwhile: repeat the command"));
         }
@@ -464,9 +491,37 @@ impl<'s> Proposal<'s> {
     }
 
     pub fn move_copy(&mut self, rank: usize, from: u64, to: u64) -> Result<(), Failure> {
-        let (survey, shard) = (self.survey, &mut self.shards[rank]);
-        self.focus = Some(vec![shard.start.clone()]);
-        let (number, giver, taker) = (rank + 1, survey.name(from), survey.name(to));
+        self.focus = Some(vec![self.shards[rank].start.clone()]);
+        self.check_move(rank, from, to)?;
+
+        let survey = self.survey;
+        let shard = &mut self.shards[rank];
+        shard.target.remove(&from);
+        let zone = survey.zone(to);
+        let shares_zone = !zone.is_empty() && shard.target.iter().any(|id| survey.zone(*id) == zone);
+        shard.target.insert(to);
+        shard.is_pinned = true;
+        self.leaving.remove(&to);
+
+        self.lines.push(format!(
+            "Shard {} ({}) will move from {} to {}, and be pinned there.",
+            rank + 1,
+            size(shard.bytes),
+            survey.name(from),
+            survey.name(to)
+        ));
+        if shares_zone {
+            self.lines.push(format!("It has a copy in zone {zone} already."));
+        }
+        Ok(())
+    }
+
+    fn check_move(&self, rank: usize, from: u64, to: u64) -> Result<(), Failure> {
+        let survey = self.survey;
+        let shard = &self.shards[rank];
+        let number = rank + 1;
+        let giver = survey.name(from);
+        let taker = survey.name(to);
         let holders = listed(&survey.names(&shard.target));
         let problem = if !survey.map.divided {
             "every member holds all keys: divide the keyspace with `synod shard rebalance` first".to_owned()
@@ -477,17 +532,6 @@ impl<'s> Proposal<'s> {
         } else if survey.peer(to).is_some_and(|peer| peer.member.is_learner) {
             format!("{taker} is a learner: promote it with `synod member promote` first")
         } else {
-            shard.target.remove(&from);
-            let zone = survey.zone(to);
-            let shares_zone = !zone.is_empty() && shard.target.iter().any(|id| survey.zone(*id) == zone);
-            shard.target.insert(to);
-            shard.is_pinned = true;
-            self.leaving.remove(&to);
-            self.lines.push(format!(
-                "Shard {number} ({}) will move from {giver} to {taker}, and be pinned there.",
-                size(shard.bytes)
-            ));
-            self.lines.extend(shares_zone.then(|| format!("It has a copy in zone {zone} already.")));
             return Ok(());
         };
         Err(Failure::refused(problem))
@@ -507,13 +551,16 @@ impl<'s> Proposal<'s> {
     pub fn check(&self) -> Result<(), Failure> {
         let before = &self.survey.map.shards;
         for peer in &self.survey.peers {
-            let (id, name) = (peer.member.id, self.survey.name(peer.member.id));
+            let id = peer.member.id;
+            let name = self.survey.name(peer.member.id);
             let is_new = |shard: &Planned| {
                 let rank = before.partition_point(|former| former.start <= shard.start).saturating_sub(1);
                 !before[rank].target.contains(&id)
             };
+            if !self.incoming(id).any(is_new) {
+                continue;
+            }
             let problem = match &peer.answer {
-                _ if !self.incoming(id).any(is_new) => continue,
                 Err(reason) => format!("{name} cannot take a shard, because it does not answer ({reason})"),
                 Ok(own) if own.quota_bytes > 0 && self.share(id) > own.quota_bytes => format!(
                     "{name} would hold {}, but its quota is {}: add members, compact the history, or raise \
@@ -556,14 +603,18 @@ impl<'s> Proposal<'s> {
     pub fn check_outcome(&self, now: &Survey) -> Result<(), Failure> {
         let awaited = BTreeSet::from_iter(self.awaited());
         for (rank, found) in now.map.shards.iter().enumerate() {
-            let planned =
-                &self.shards[self.shards.partition_point(|it| it.start <= found.start).saturating_sub(1)];
-            let mut receivers = planned.target.difference(&planned.replicas).filter(|_| self.focus.is_some());
+            let planned_rank =
+                self.shards.partition_point(|shard| shard.start <= found.start).saturating_sub(1);
+            let planned = &self.shards[planned_rank];
+            let mut receivers = planned.target.difference(&planned.replicas);
+            let lacks_receiver = self.focus.is_some() && receivers.any(|id| !found.target.contains(id));
+            let is_leaver = |id: &u64| self.leaving.contains(id) && !planned.target.contains(id);
             let is_undone = found.target.len() < planned.target.len()
-                || receivers.any(|id| !found.target.contains(id))
-                || found.target.iter().any(|id| self.leaving.contains(id) && !planned.target.contains(id));
+                || lacks_receiver
+                || found.target.iter().any(is_leaver);
             if is_undone && found.start == planned.start && awaited.contains(&planned.start) {
-                let (number, names) = (rank + 1, listed(&now.names(&found.target)));
+                let number = rank + 1;
+                let names = listed(&now.names(&found.target));
                 return Err(Failure::refused(format!(
                     "the plan was changed meanwhile, and shard {number} is at {names}: see `synod status`"
                 )));
@@ -598,34 +649,42 @@ impl<'s> Proposal<'s> {
                 format!("{} will be copied to {}.", size(self.bytes_to_copy()), counted(count, "new replica"))
             }
         };
-        let before = BTreeSet::from_iter(self.survey.intents.leaving.iter().copied());
-        let leavers = self.survey.names(self.leaving.difference(&before)).into_iter().map(|name| {
-            format!("{name} will be leaving, and get no shards until `synod shard back {name}`.")
-        });
-        let stayers = self
-            .survey
-            .names(before.difference(&self.leaving))
-            .into_iter()
-            .map(|name| format!("{name} stops leaving, and may hold shards again."));
-        let intents = Vec::from_iter(leavers.chain(stayers));
-        let lines = self.lines.iter().chain(&intents).map(String::as_str).chain([cost.as_str()]);
-        lines.chain(self.divides().then_some(DIVISION)).collect::<Vec<_>>().join("\n")
+
+        let mut lines = self.lines.clone();
+        let was_leaving = BTreeSet::from_iter(self.survey.intents.leaving.iter().copied());
+        for name in self.survey.names(self.leaving.difference(&was_leaving)) {
+            lines.push(format!("{name} will be leaving, and get no shards until `synod shard back {name}`."));
+        }
+        for name in self.survey.names(was_leaving.difference(&self.leaving)) {
+            lines.push(format!("{name} stops leaving, and may hold shards again."));
+        }
+        lines.push(cost);
+        if self.divides() {
+            lines.push(DIVISION.to_owned());
+        }
+        lines.join("\n")
     }
 
     /// The change of the intents that goes with the plan.
     pub fn intents(&self) -> IntendRequest {
-        let (before, pinned) = (&self.survey.intents, self.shards.iter().filter(|shard| shard.is_pinned));
-        let old = (BTreeSet::from_iter(before.leaving.clone()), BTreeSet::from_iter(before.pinned.clone()));
-        let new = (self.leaving.clone(), pinned.map(|shard| shard.start.clone()).collect());
-        let [removed, added] = [(&old, &new, Vec::new()), (&new, &old, self.boundaries.clone())].map(
-            |(one, other, boundaries)| {
-                let (leaving, pinned) =
-                    (Vec::from_iter(&one.0 - &other.0), Vec::from_iter(&one.1 - &other.1));
-                Some(IntentList { leaving, pinned, boundaries, away: Vec::new() })
-                    .filter(|list| *list != IntentList::default())
-            },
-        );
-        IntendRequest { plan: None, removed, added }
+        let was_leaving = BTreeSet::from_iter(self.survey.intents.leaving.clone());
+        let was_pinned = BTreeSet::from_iter(self.survey.intents.pinned.clone());
+        let pinned = self.shards.iter().filter(|shard| shard.is_pinned);
+        let pinned = BTreeSet::from_iter(pinned.map(|shard| shard.start.clone()));
+
+        let removed = IntentList {
+            leaving: Vec::from_iter(&was_leaving - &self.leaving),
+            pinned: Vec::from_iter(&was_pinned - &pinned),
+            ..IntentList::default()
+        };
+        let added = IntentList {
+            leaving: Vec::from_iter(&self.leaving - &was_leaving),
+            pinned: Vec::from_iter(&pinned - &was_pinned),
+            boundaries: self.boundaries.clone(),
+            ..IntentList::default()
+        };
+        let unless_empty = |list: IntentList| (list != IntentList::default()).then_some(list);
+        IntendRequest { plan: None, removed: unless_empty(removed), added: unless_empty(added) }
     }
 
     pub fn request(&self) -> PlanRequest {
@@ -634,7 +693,7 @@ impl<'s> Proposal<'s> {
         let names_members = self.survey.map.divided || self.divides();
         let shard = |shard: &Planned| PlannedShard {
             start: shard.start.clone(),
-            target: shard.target.iter().copied().filter(|_| names_members).collect(),
+            target: if names_members { shard.target.iter().copied().collect() } else { Vec::new() },
         };
         let zone = |id| Zone { member_id: id, name: self.survey.zone(id).to_owned() };
         let zones = self.survey.peers.iter().map(|peer| zone(peer.member.id));

@@ -49,6 +49,12 @@ struct Answers {
     map: ListResponse,
 }
 
+impl Answers {
+    fn applied_index(&self) -> u64 {
+        self.summary.status.raft_applied_index
+    }
+}
+
 impl Roll {
     /// Asks the endpoints for the members, and then all members at once.
     pub async fn call(options: &Options) -> Result<Roll, Failure> {
@@ -61,8 +67,9 @@ impl Roll {
         let mut list = first.summary.list.map_err(|status| client::failure_of(&status))?;
         let mut answers = ask_each(options, &list.members, first.summary.status.raft_index).await;
         let mut committed = first.summary.status.raft_index;
+
         // An endpoint that lags has an old list of members, and an old commit index.
-        let newest = answers.iter().flatten().max_by_key(|it| it.summary.status.raft_applied_index);
+        let newest = answers.iter().flatten().max_by_key(|answers| answers.applied_index());
         if let Some(Answers { summary: Summary { list: Ok(newer), status, .. }, .. }) = newest
             && status.raft_applied_index > first.summary.status.raft_applied_index
         {
@@ -73,10 +80,9 @@ impl Roll {
                 answers = ask_each(options, &list.members, committed).await;
             }
         }
+
         let again = list.members.iter().zip(answers).map(async |(member, answer)| match answer {
-            Ok(late) if late.summary.status.raft_applied_index < committed => {
-                ask_member(options, member, committed).await
-            }
+            Ok(late) if late.applied_index() < committed => ask_member(options, member, committed).await,
             // Only the endpoint may be within reach, as with a forwarded port.
             Err(_) if endpoint == Some(member.id) => ask_at(Client::new(options), member, committed).await,
             answer => answer,
@@ -94,12 +100,13 @@ impl Roll {
         let statuses = members.iter().flat_map(|(_, answers)| answers).map(|it| &it.summary.status);
         let newest = statuses.filter(|status| status.leader != 0).max_by_key(|status| status.raft_term);
         let leader = newest.map(|status| status.leader);
+        let answering =
+            members.iter().filter_map(|(member, answers)| Some((member.id, answers.as_ref().ok()?)));
+        let best = answering.max_by_key(|(id, answers)| (leader == Some(*id), answers.applied_index()));
+        let outlook = best.and_then(|(_, answers)| answers.summary.outlook.clone()).unwrap_or_default();
+
         let mut voters = BTreeSet::new();
         let mut troubles = BTreeMap::new();
-        let answering = members.iter().filter_map(|(member, it)| Some((member.id, it.as_ref().ok()?)));
-        let best =
-            answering.max_by_key(|(id, it)| (leader == Some(*id), it.summary.status.raft_applied_index));
-        let outlook = best.and_then(|(_, it)| it.summary.outlook.clone()).unwrap_or_default();
         let mut peers = Vec::new();
         for (member, answers) in members {
             if !member.is_learner && !observers.contains(&member.id) {
@@ -110,9 +117,12 @@ impl Roll {
                     .or(summary.is_disk_full().then_some(Trouble::DiskFull)),
                 Err(_) => Some(Trouble::Silent),
             };
-            troubles.extend(trouble.map(|trouble| (member.id, trouble)));
+            if let Some(trouble) = trouble {
+                troubles.insert(member.id, trouble);
+            }
             peers.push(Peer { member, answer: answers.map(|answers| answers.map) });
         }
+
         let mut survey = Survey::new(map, peers);
         let absences =
             outlook.away_seconds.iter().map(|(id, left)| Absence { member_id: *id, seconds: *left });
@@ -129,8 +139,9 @@ impl Roll {
             // while a member is out of reach, so the leader's own count of the votes is early
             // enough.
             let shards = &self.survey.map.shards;
-            let has_shards =
-                |id: &u64| shards.iter().any(|it| it.replicas.contains(id) || it.target.contains(id));
+            let has_shards = |id: &u64| {
+                shards.iter().any(|shard| shard.replicas.contains(id) || shard.target.contains(id))
+            };
             trusted.extend(self.silent().filter(|id| *id != except && !has_shards(id)));
         }
         self.troubles.retain(|id, _| !trusted.contains(id));
@@ -212,6 +223,7 @@ async fn ask(client: &Client, committed: u64) -> Result<Answers, Failure> {
         tokio::time::sleep(CATCH_UP_PAUSE).await;
         summary = client.call(Repeat::Allowed, Summary::ask).await?;
     }
+
     let send = async |channel| unless_missing(client::shards(channel).replicas(ReplicasRequest {}).await);
     let map = match client.call(Repeat::Allowed, send).await {
         Ok(map) => map,

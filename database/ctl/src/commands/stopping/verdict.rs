@@ -59,6 +59,7 @@ impl<'r> Verdict<'r> {
             let voters = &roll.voters - &verdict.gone;
             verdict.count_votes(voters, if is_loss { Verdict::stays } else { Verdict::answers });
         }
+
         let survey = &roll.survey;
         if !survey.map.divided {
             let has_started = survey.peer(member).is_some_and(|peer| !peer.member.client_ur_ls.is_empty());
@@ -68,6 +69,7 @@ impl<'r> Verdict<'r> {
             }
             return verdict;
         }
+
         let is_source = targets.is_some() && !trouble.is_some_and(Trouble::affects_keys);
         for (rank, shard) in survey.map.shards.iter().enumerate() {
             if !shard.replicas.contains(&member) {
@@ -155,7 +157,7 @@ impl<'r> Verdict<'r> {
         self.explain(&lacks)
     }
 
-    /// The same without the shards.
+    /// [`Verdict::reason`] without what it says about shards and copies.
     pub fn votes_reason(&self) -> String {
         self.explain(&self.lacks_of_consensus())
     }

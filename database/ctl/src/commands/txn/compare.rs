@@ -14,11 +14,9 @@ pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
     let (target, rest) =
         line.split_once('(').ok_or_else(|| malformed("expected TARGET(\"key\") OPERATOR \"value\""))?;
     let (key, rest) = unquote_prefix(rest.trim_start()).map_err(|problem| malformed(&problem))?;
-    let rest = rest
-        .trim_start()
-        .strip_prefix(')')
-        .ok_or_else(|| malformed("expected ) after the key"))?
-        .trim_start();
+    let rest = rest.trim_start().strip_prefix(')').ok_or_else(|| malformed("expected ) after the key"))?;
+
+    let rest = rest.trim_start();
     let operator_end = rest.find(|c: char| !matches!(c, '=' | '!' | '<' | '>')).unwrap_or(rest.len());
     let (operator, rest) = rest.split_at(operator_end);
     let result = match operator {
@@ -28,14 +26,18 @@ pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
         "<" => CompareResult::Less,
         _ => return Err(malformed("expected =, !=, > or < after the key")),
     };
+
     let (operand, rest) = unquote_prefix(rest.trim_start()).map_err(|problem| malformed(&problem))?;
     if !rest.trim().is_empty() {
         return Err(malformed("expected nothing after the value"));
     }
+
     let revision = |text: &[u8]| match String::from_utf8_lossy(text).parse()? {
         Moment::Revision(revision) => Ok(revision),
         // A change was made before a time if it is below the first revision after that time.
-        time => at(time, result == CompareResult::Less).map_err(|it| it.message.unwrap_or_default()),
+        time => {
+            at(time, result == CompareResult::Less).map_err(|failure| failure.message.unwrap_or_default())
+        }
     };
     let (target, operand) =
         operand_of(target.trim(), operand, revision).map_err(|problem| malformed(&problem))?;

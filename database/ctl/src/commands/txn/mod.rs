@@ -72,5 +72,6 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     };
     let at = |moment, is_first| super::get::look_up(&client, moment, is_first);
     let request = script::read(std::io::stdin().lock(), prompt, &at).map_err(Failure::usage)?;
-    printer.finish(&block_on(call!(client, Forbidden, kv.txn(request)))?)
+    let answer = block_on(call!(client, Forbidden, kv.txn(request)))?;
+    printer.finish(&answer)
 }

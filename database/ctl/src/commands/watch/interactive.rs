@@ -53,12 +53,13 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
             return Err(Failure::usage(format!("expected lines of at most {most} MiB, found a longer one")));
         }
         lines.get_mut().set_limit(LINE_BYTES_MAX + 1);
-        let Some(line) = line.map_err(|error| Failure::usage(format!("reading standard input: {error}")))?
-        else {
+        let line = line.map_err(|error| Failure::usage(format!("reading standard input: {error}")))?;
+        let Some(line) = line else {
             let empty = "standard input is empty: expected lines such as `watch greeting`";
             return if has_input { Ok(Exit::Fine) } else { Err(Failure::usage(empty)) };
         };
         has_input = true;
+
         let words = match words::split(&line) {
             Ok(words) => words,
             Err(problem) => {
@@ -79,8 +80,10 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
             Some("watch") => note!("the limit of {WATCHES_MAX} watches is reached"),
             Some("progress") => {
                 progress.retain(|watch| !watch.is_closed());
-                // Fails if enough progress requests are waiting, which will be answered.
-                progress.iter().for_each(|watch| watch.try_send(()).unwrap_or_default());
+                for watch in &progress {
+                    // Fails if enough progress requests are waiting, which will be answered.
+                    let _ = watch.try_send(());
+                }
             }
             _ => note!("Invalid command {line} (watch and progress supported)"),
         }

@@ -73,7 +73,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         let end = Failure::usage("error reading watch request line: EOF");
         return if context.is_etcds_tool() { Err(end) } else { Ok(exit) };
     }
-    let mut session = Session::new(block_on(arguments.target.request(&client))?);
+    let request = block_on(arguments.target.request(&client))?;
+    let mut session = Session::new(request);
     block_on(session.run(&client, async |answer| {
         sink::show(&mut printer, &answer)?;
         sink::run_for_each(&arguments.target.command, &answer).await

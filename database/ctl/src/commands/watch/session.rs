@@ -25,7 +25,9 @@ pub struct Session {
     /// Whether a server has confirmed the watch.
     has_begun: bool,
     endpoint: usize,
-    progress: (mpsc::Sender<()>, mpsc::Receiver<()>),
+    /// The two ends of the queue of requests for progress.
+    progress_sender: mpsc::Sender<()>,
+    progress_receiver: mpsc::Receiver<()>,
 }
 
 /// How a connection ended.
@@ -39,12 +41,13 @@ enum End {
 impl Session {
     pub fn new(request: WatchCreateRequest) -> Self {
         let next_revision = request.start_revision;
-        Self { request, next_revision, has_begun: false, endpoint: 0, progress: mpsc::channel(REQUESTS_MAX) }
+        let (progress_sender, progress_receiver) = mpsc::channel(REQUESTS_MAX);
+        Self { request, next_revision, has_begun: false, endpoint: 0, progress_sender, progress_receiver }
     }
 
     /// Each message in this channel requests progress from the server.
     pub fn progress_requests(&self) -> mpsc::Sender<()> {
-        self.progress.0.clone()
+        self.progress_sender.clone()
     }
 
     /// Passes every response to `show` until the server cancels the watch.
@@ -68,14 +71,13 @@ impl Session {
                     (failure, is_final)
                 }
             };
-            let since = *broken_since.get_or_insert_with(|| {
+
+            if broken_since.is_none() && !is_final && self.has_begun {
                 let revision = self.next_revision;
                 let reason = failure.message.as_deref().unwrap_or_default();
-                if !is_final && self.has_begun {
-                    note!("the watch's connection broke ({reason}); resuming from revision {revision}");
-                }
-                Instant::now()
-            });
+                note!("the watch's connection broke ({reason}); resuming from revision {revision}");
+            }
+            let since = *broken_since.get_or_insert_with(Instant::now);
             if is_final || since.elapsed() > RESUME_TIME_MAX {
                 return Err(failure);
             }
@@ -101,6 +103,7 @@ impl Session {
         let mut request = tonic::Request::new(ReceiverStream::new(queue));
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         let mut stub = client::watch(channel).max_decoding_message_size(client.answer_bytes_max());
+
         // A healthy server confirms the watch at once. After that it may be silent for days.
         let opening = async {
             let mut answers = stub.watch(request).await?.into_inner();
@@ -112,6 +115,7 @@ impl Session {
             Ok(Err(status)) => return broken_or_refused(&status),
             Err(late) => return Ok(End::Broken(late.message.unwrap_or_default())),
         };
+
         let mut first = Some(first);
         loop {
             tokio::select! {
@@ -130,7 +134,7 @@ impl Session {
                     Ok(None) => return Ok(End::Broken("the server ended the stream".into())),
                     Err(status) => return broken_or_refused(&status),
                 },
-                Some(()) = self.progress.1.recv() => {
+                Some(()) = self.progress_receiver.recv() => {
                     let progress = message(RequestUnion::ProgressRequest(WatchProgressRequest {}));
                     if requests.send(progress).await.is_err() {
                         return Ok(End::Broken("the stream was closed".into()));
@@ -153,12 +157,20 @@ impl Session {
         let is_confirmation = answer.created && !is_last;
         self.has_begun = true;
         if is_confirmation {
-            self.next_revision = if self.next_revision <= 0 { revision + 1 } else { self.next_revision };
+            if self.next_revision <= 0 {
+                self.next_revision = revision + 1;
+            }
             return Ok(false);
         }
+
         show(answer).await?;
-        self.next_revision =
-            self.next_revision.max(last_event.unwrap_or(if is_last { 0 } else { revision }) + 1);
+        let shown_up_to = match last_event {
+            Some(revision) => revision,
+            None if is_last => 0,
+            // A response without events reports progress.
+            None => revision,
+        };
+        self.next_revision = self.next_revision.max(shown_up_to + 1);
         Ok(is_last)
     }
 }
