@@ -38,8 +38,14 @@ pub struct Connections {
     own: Option<(u64, InProcess)>,
     /// The certificates for other members.
     options: Options,
-    /// By member, and by whether the member's certificate is verified. Each has its URLs.
-    channels: Mutex<BTreeMap<(u64, bool), (Vec<String>, transport::Channel)>>,
+    /// By member, and by whether the member's certificate is verified.
+    channels: Mutex<BTreeMap<(u64, bool), Opened>>,
+}
+
+/// A channel that is used for as long as its member has these URLs.
+struct Opened {
+    urls: Vec<String>,
+    channel: transport::Channel,
 }
 
 impl Connections {
@@ -67,11 +73,13 @@ impl Connections {
         let is_verified = self.options.authorities.is_some() || token.is_some();
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (member.id, is_verified);
-        if channels.get(&key).is_none_or(|(urls, _)| *urls != member.client_ur_ls) {
-            channels.insert(key, (member.client_ur_ls.clone(), self.open(member, is_verified)));
+        if channels.get(&key).is_none_or(|opened| opened.urls != member.client_ur_ls) {
+            let opened =
+                Opened { urls: member.client_ur_ls.clone(), channel: self.open(member, is_verified) };
+            channels.insert(key, opened);
         }
         let token = token.clone().unwrap_or(MetadataValue::from_static(NO_USER));
-        client::with_token(channels[&key].1.clone(), token)
+        client::with_token(channels[&key].channel.clone(), token)
     }
 
     /// Closes the connections to members that were removed.
@@ -89,7 +97,8 @@ impl Connections {
             .http2_keep_alive_interval(options.keepalive_time)
             .keep_alive_timeout(options.keepalive_timeout);
         let connect = move |_: Uri| -> BoxFuture<'static, io::Result<TokioIo<Stream>>> {
-            let (own, options) = (own.clone(), Arc::clone(&options));
+            let own = own.clone();
+            let options = Arc::clone(&options);
             Box::pin(async move {
                 Ok(TokioIo::new(match own {
                     Some((_, own)) => Box::new(own.connect()?),

@@ -1,7 +1,7 @@
 //! Puts the sites of `synod dev` and `synod serve` together, and binds their ports.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -47,10 +47,11 @@ impl Port {
     /// The port below a development cluster's first one, or any free port. It is on loopback,
     /// because these pages let everybody change keys and stop members.
     pub fn below(clients: SocketAddr) -> io::Result<Port> {
-        let ip = Some(clients.ip()).filter(IpAddr::is_loopback).unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let ip = if clients.ip().is_loopback() { clients.ip() } else { Ipv4Addr::LOCALHOST.into() };
         let bind = |port| bind_tcp(SocketAddr::new(ip, port), SocketOptions::default());
-        let listener = bind(clients.port().saturating_sub(1)).or_else(|error| {
-            let (listener, wanted) = (bind(0)?, clients.port().saturating_sub(1));
+        let wanted = clients.port().saturating_sub(1);
+        let listener = bind(wanted).or_else(|error| {
+            let listener = bind(0)?;
             note!("Note: the pages use another port, because they cannot listen on port {wanted}: {error}");
             Ok::<_, io::Error>(listener)
         })?;
@@ -61,10 +62,13 @@ impl Port {
     /// The port of `--web-listen`.
     pub fn of_member(config: &ServeConfig, web: &WebConfig) -> Result<Port, Failure> {
         let mut options = Options { hosts: web.hosts.clone(), tls: None };
-        if let Some(files) = config.client_tls.as_ref().filter(|_| web.url.is_tls) {
+        if web.url.is_tls
+            && let Some(files) = &config.client_tls
+        {
             options.tls = Some(server_tls(files)?);
             options.hosts.extend(names_in(&files.certificate).unwrap_or_default());
         }
+
         let mut address = web.url.bind_address().expect("the configuration was checked to have an address");
         let mut socket = SocketOptions::default();
         socket.reuse_port = config.reuse_port;
@@ -75,6 +79,7 @@ impl Port {
                 config.name
             ))
         })?;
+
         address.set_port(listener.local_addr().map_or(address.port(), |bound| bound.port()));
         let scheme = if web.url.is_tls { "https" } else { "http" };
         Ok(Port { listener, options, url: format!("{scheme}://{address}") })
@@ -104,7 +109,8 @@ impl Port {
 }
 
 fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
-    let (site, members) = (Site::new().section(Section::Cluster).section(Section::Keys), Arc::new(members));
+    let site = Site::new().section(Section::Cluster).section(Section::Keys);
+    let members = Arc::new(members);
     let cluster = Cluster::new(Arc::clone(&members), site.runs(), crasher);
     let site = site
         .routes(&["login"], Arc::new(Login(Arc::clone(&members))))
@@ -117,9 +123,11 @@ fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
 
 /// The host names that a certificate is valid for.
 fn names_in(path: &Path) -> Option<Vec<String>> {
-    let bytes = CertificateDer::from_pem_slice(&synod_transport::read_credentials(path).ok()?).ok()?;
+    let file = synod_transport::read_credentials(path).ok()?;
+    let bytes = CertificateDer::from_pem_slice(&file).ok()?;
     let (_, certificate) = x509_parser::parse_x509_certificate(&bytes).ok()?;
-    let names = certificate.subject_alternative_name().ok()??.value.general_names.iter();
+    let extension = certificate.subject_alternative_name().ok().flatten()?;
+    let names = extension.value.general_names.iter();
     let host = |name: &GeneralName<'_>| match name {
         GeneralName::DNSName(host) => Some(host.to_string()),
         _ => None,

@@ -30,19 +30,23 @@ impl Load {
         }
         let visitor = Visitor::of(&request, &self.0).await?;
         visitor.require_root()?;
-        let prefix =
-            Bytes::from(unescape(request.parameter("prefix").unwrap_or_default()).map_err(Error::bad)?);
+
+        let prefix = unescape(request.parameter("prefix").unwrap_or_default()).map_err(Error::bad)?;
+        let prefix = Bytes::from(prefix);
         if prefix.len() > PREFIX_BYTES_MAX {
             return Err(Error::bad(format!("expected a prefix of at most {PREFIX_BYTES_MAX} bytes")));
         }
-        let asked =
-            TrafficRequest { seconds: request.number("seconds")?.unwrap_or(60), prefix: prefix.clone() };
+        let seconds = request.number("seconds")?.unwrap_or(60);
+        let asked = TrafficRequest { seconds, prefix: prefix.clone() };
+
         let members = self.0.list().await;
         let stub = |member| synod_client::load(self.0.connections.to(member, &visitor.token));
         let answers = members.iter().map(|member| {
-            let (mut stub, asked) = (stub(member), asked.clone());
+            let mut stub = stub(member);
+            let asked = asked.clone();
             async move { in_time(stub.traffic(asked)).await }
         });
+
         let mut top = Top::of(prefix.clone());
         for (member, answer) in members.iter().zip(join_all(answers).await) {
             let mut added = answer.map(|traffic| top.add_traffic(traffic));
@@ -50,7 +54,9 @@ impl Load {
                 let sizes = in_time(stub(member).sizes(SizesRequest { prefix: prefix.clone() })).await;
                 added = sizes.map(|sizes| top.add_sizes(sizes));
             }
-            top.missing.extend(added.err().map(|reason| (name(member), reason)));
+            if let Err(reason) = added {
+                top.missing.push((name(member), reason));
+            }
         }
         Ok(Reply::json(top.to_json(ROWS_MAX)))
     }

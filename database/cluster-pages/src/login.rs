@@ -41,6 +41,7 @@ impl Visitor {
         if members.local.is_open() {
             return Ok(anybody);
         }
+
         let backend = members.best_local()?;
         let token: Token = request.token.as_ref().and_then(|name| members.sessions.token(name)?.parse().ok());
         let text = token.as_ref().map(|token| token.as_bytes().to_vec().into());
@@ -103,6 +104,24 @@ fn no_leader() -> Error {
 pub struct Login(pub Arc<Members>);
 
 impl Login {
+    /// Who the visitor is, and which ways to log in there are at the moment.
+    async fn describe(&self, request: &Request) -> Reply {
+        let user = Visitor::for_status(request, &self.0).await.ok().and_then(|visitor| visitor.name);
+        let mut answer = json!({ "user": user, "open": self.0.local.is_open() });
+        if has_outage(&self.0) {
+            answer["outage"] = true.into();
+        }
+        if self.0.local.backends().iter().any(|backend| backend.takes_tickets()) {
+            answer["kerberos"] = true.into();
+        }
+        Reply::json(answer)
+    }
+
+    fn begin_session(&self, user: &str, token: String) -> Result<Reply, Error> {
+        let session = self.0.sessions.begin(token)?;
+        Ok(Reply::json(json!({ "user": user })).with_token(Some(session)))
+    }
+
     async fn log_in(&self, request: &Request) -> Result<Reply, Error> {
         let body = request.json()?;
         let (Some(name), Some(password)) = (body["name"].as_str(), body["password"].as_str()) else {
@@ -113,9 +132,7 @@ impl Login {
             return Err(no_leader());
         }
         match backend.log_in(name.to_owned(), password.to_owned()).await.map_err(Status::from) {
-            Ok(token) => {
-                Ok(Reply::json(json!({ "user": name })).with_token(Some(self.0.sessions.begin(token)?)))
-            }
+            Ok(token) => self.begin_session(name, token),
             Err(status) if status.message() == AUTH_FAILED.text => {
                 Err(Error::new(401, "the name or the password is wrong"))
             }
@@ -138,8 +155,7 @@ impl Login {
             return Err(no_leader());
         }
         match backend.negotiate(offer).await.map_err(Status::from) {
-            Ok(login) => Ok(Reply::json(json!({ "user": login.user }))
-                .with_token(Some(self.0.sessions.begin(login.token)?))),
+            Ok(login) => self.begin_session(&login.user, login.token),
             Err(status) if status.code() == tonic::Code::Unauthenticated => {
                 Err(Error::new(401, status.message().trim_start_matches("synod: "))
                     .with("challenge", Negotiated::REJECTION))
@@ -153,22 +169,13 @@ impl Routes for Login {
     fn answer(self: Arc<Self>, request: Request) -> Answer {
         Box::pin(async move {
             match request.route() {
-                ("GET", path) if path.len() == 1 => {
-                    let user =
-                        Visitor::for_status(&request, &self.0).await.ok().and_then(|visitor| visitor.name);
-                    let mut answer = json!({ "user": user, "open": self.0.local.is_open() });
-                    if has_outage(&self.0) {
-                        answer["outage"] = true.into();
-                    }
-                    if self.0.local.backends().iter().any(|backend| backend.takes_tickets()) {
-                        answer["kerberos"] = true.into();
-                    }
-                    Ok(Reply::json(answer))
-                }
+                ("GET", path) if path.len() == 1 => Ok(self.describe(&request).await),
                 ("POST", path) if path.len() == 1 => self.log_in(&request).await,
                 ("POST", path) if path[1..] == ["negotiate"] => self.negotiate(&request).await,
                 ("DELETE", path) if path.len() == 1 => {
-                    request.token.iter().for_each(|name| self.0.sessions.end(name));
+                    if let Some(name) = &request.token {
+                        self.0.sessions.end(name);
+                    }
                     Ok(Reply::json(json!({})).with_token(None))
                 }
                 _ => Err(request.unknown()),
@@ -179,7 +186,8 @@ impl Routes for Login {
     fn admit(self: Arc<Self>, request: &Request) -> Admission {
         let request = request.clone();
         Box::pin(async move {
-            match request.route().1[..] {
+            let (_, path) = request.route();
+            match path[..] {
                 ["login"] | ["login", "negotiate"] => Ok(()),
                 _ if is_for_status(&request) => Visitor::for_status(&request, &self.0).await.map(drop),
                 // These routes know the permissions of other users. All others are root's: among

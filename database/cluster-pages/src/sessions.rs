@@ -11,9 +11,15 @@ use synod_web::Error;
 /// The most logins. The one that was used least recently ends first.
 const SESSIONS_MAX: usize = 1_000;
 
-/// The hash of each name, with its token. Comparing hashes tells nothing about the names.
+/// The logins, with the one that was used most recently first.
 #[derive(Default)]
-pub struct Sessions(Mutex<VecDeque<(Vec<u8>, String)>>);
+pub struct Sessions(Mutex<VecDeque<Session>>);
+
+struct Session {
+    /// Comparing hashes tells nothing about the names.
+    name_hash: Vec<u8>,
+    token: String,
+}
 
 impl Sessions {
     /// Keeps a token, and returns its name.
@@ -22,25 +28,27 @@ impl Sessions {
         let random = random.map_err(|_| Error::new(500, "the system has no random numbers"))?.expose();
         let name: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
         let mut sessions = self.lock();
-        sessions.push_front((hash(&name), token));
+        sessions.push_front(Session { name_hash: hash(&name), token });
         sessions.truncate(SESSIONS_MAX);
         Ok(name)
     }
 
     pub fn token(&self, name: &str) -> Option<String> {
-        let (mut sessions, wanted) = (self.lock(), hash(name));
-        let position = sessions.iter().position(|(known, _)| *known == wanted)?;
+        let mut sessions = self.lock();
+        let wanted = hash(name);
+        let position = sessions.iter().position(|session| session.name_hash == wanted)?;
         let session = sessions.remove(position)?;
-        sessions.push_front(session.clone());
-        Some(session.1)
+        let token = session.token.clone();
+        sessions.push_front(session);
+        Some(token)
     }
 
     pub fn end(&self, name: &str) {
         let wanted = hash(name);
-        self.lock().retain(|(known, _)| *known != wanted);
+        self.lock().retain(|session| session.name_hash != wanted);
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(Vec<u8>, String)>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Session>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -31,20 +31,34 @@ pub struct History {
     /// When the button last reported the leader. A round that began earlier knows less.
     told_at: Option<Instant>,
     last_round: Option<Instant>,
-    /// The time of the last round with counters, and each member's answered requests then.
-    counted: Option<(Instant, BTreeMap<u64, u64>)>,
+    /// From the last round that had counters.
+    counted: Option<Counts>,
     samples: VecDeque<Sample>,
     /// Oldest first.
     events: Vec<Event>,
 }
 
+/// The requests that each member had answered at one time.
+struct Counts {
+    at: Instant,
+    by_member: BTreeMap<u64, u64>,
+}
+
 #[derive(Default)]
 struct Known {
-    /// The time of its last answer, with its role, its term and its commit index.
-    last: Option<(Instant, &'static str, u64, u64)>,
+    last: Option<LastAnswer>,
+    /// When it fell silent. Its next answer clears this.
     silence: Option<Moment>,
     /// When its process started.
     started: Option<Instant>,
+}
+
+#[derive(Clone, Copy)]
+struct LastAnswer {
+    at: Instant,
+    role: &'static str,
+    term: u64,
+    commit_index: u64,
 }
 
 /// The time of a change, or the time when it was noticed after a pause.
@@ -86,11 +100,12 @@ impl History {
 
     /// Whether the next round comes too late to tell when the requests since the last one came.
     pub fn has_paused(&self, now: Instant) -> bool {
-        self.counted.as_ref().is_none_or(|(at, _)| now.duration_since(*at) > PAUSE_MAX)
+        self.counted.as_ref().is_none_or(|counted| now.duration_since(counted.at) > PAUSE_MAX)
     }
 
     fn observe_member(&mut self, round: &Round, member: &MemberStatus, moment: Moment) {
-        let (id, name) = (member.member.id, name(&member.member));
+        let id = member.member.id;
+        let name = name(&member.member);
         let known = self.members.entry(id).or_default();
         let status = match &member.answer {
             // The answer was on its way when the member was stopped.
@@ -101,19 +116,26 @@ impl History {
                 known.silence = Some(moment);
                 let label = format!("{name} falls silent");
                 let text = match known.last {
-                    Some((_, "leader", ..)) => format!("{name}, the leader, falls silent"),
+                    Some(LastAnswer { role: "leader", .. }) => format!("{name}, the leader, falls silent"),
                     _ => label.clone(),
                 };
                 return self.add(moment, "silent", label, text);
             }
         };
-        known.last = Some((round.at, round.report.role(member), status.raft_term, status.raft_index));
+        known.last = Some(LastAnswer {
+            at: round.at,
+            role: round.report.role(member),
+            term: status.raft_term,
+            commit_index: status.raft_index,
+        });
+
         let was_silent = known.silence.take().is_some();
         let started = round.uptime(id).and_then(|uptime| round.at.checked_sub(uptime));
         // The answers take up to a second, so the computed start differs from round to round.
         let is_new = |at: &Instant| known.started.is_none_or(|before| *at > before + Duration::from_secs(1));
         if let Some(at) = started.filter(is_new) {
-            let verb = if known.started.replace(at).is_some() || was_silent { "restarts" } else { "starts" };
+            let verb = if known.started.is_some() || was_silent { "restarts" } else { "starts" };
+            known.started = Some(at);
             let text = format!("{name} {verb}");
             self.add(Moment { at, is_exact: true }, verb, text.clone(), text);
         } else if was_silent {
@@ -124,7 +146,8 @@ impl History {
     fn observe_leader(&mut self, round: &Round, moment: Moment) {
         let report = &round.report;
         let Some(leader) = report.leader() else {
-            if !std::mem::replace(&mut self.is_leaderless, true) {
+            if !self.is_leaderless {
+                self.is_leaderless = true;
                 self.add(moment, "leaderless", "no leader".into(), "No member leads".into());
             }
             return;
@@ -137,7 +160,8 @@ impl History {
     fn lead(&mut self, name: &str, term: u64, moment: Moment, addition: &str) {
         // The leader of a term is told again after it was out of reach.
         if term > self.led_term || self.is_leaderless && term == self.led_term {
-            (self.led_term, self.is_leaderless) = (term, false);
+            self.led_term = term;
+            self.is_leaderless = false;
             self.add(
                 moment,
                 "leader",
@@ -151,46 +175,37 @@ impl History {
         let counts =
             round.details.iter().filter_map(|(id, details)| Some((*id, details["answered"].as_u64()?)));
         let counts: BTreeMap<u64, u64> = counts.collect();
-        let is_early = self.counted.as_ref().is_some_and(|(at, _)| round.at < *at + SAMPLE_SPAN_MIN);
+        let last = self.counted.as_ref().map(|counted| counted.at);
+        let is_early = last.is_some_and(|last| round.at < last + SAMPLE_SPAN_MIN);
         if counts.is_empty() || is_early {
             return;
         }
-        // Every counter is 0 at its member's start, which serves as a round before the first.
-        let youngest = counts.keys().filter_map(|id| round.uptime(*id)).min();
-        let at_start =
-            || Some((round.at.checked_sub(youngest?)?, counts.keys().map(|id| (*id, 0)).collect()));
-        let last = self.counted.as_ref().map(|(at, _)| *at);
-        let measured = self.counted.take().or_else(at_start).and_then(|(from, before)| {
-            let span = round.at.duration_since(from);
-            let requests = counts.iter().map(|(id, count)| match before.get(id) {
-                _ if round.uptime(*id).is_some_and(|uptime| uptime < span) => *count,
-                Some(before) => count.saturating_sub(*before),
-                None => 0,
-            });
-            let requests: u64 = requests.sum();
-            // A pause hides when its requests came, unless there were none.
-            let is_known = span <= PAUSE_MAX || requests == 0 && counts.keys().eq(before.keys());
-            is_known.then_some(Sample { from, to: round.at, requests })
-        });
+
+        let before = self.counted.take().or_else(|| Counts::at_start(round, &counts));
+        let measured = before.and_then(|before| before.sample_until(round, &counts));
         self.recall(round, last, measured.as_ref().map_or(round.at, |sample| sample.from));
         self.samples.extend(measured);
-        self.counted = Some((round.at, counts));
+        self.counted = Some(Counts { at: round.at, by_member: counts });
         self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
     }
 
     /// Adds samples for a pause, as far back as any member remembers it.
     fn recall(&mut self, round: &Round, since: Option<Instant>, until: Instant) {
         let ago = |at| round.at.duration_since(at);
-        let remembered = round.traffic.iter().flat_map(steps).map(|(from, ..)| from).fold(0.0, f64::max);
+        let remembered = round.traffic.iter().flat_map(steps).map(|step| step.began_ago).fold(0.0, f64::max);
         let remembered = Duration::from_secs_f64(remembered.min(CHART_SPAN.as_secs_f64()));
         let Some(mut from) = round.at.checked_sub(remembered).max(since) else { return };
         while from < until {
             // A short rest joins the last step.
-            let to = Some(from + TRAFFIC_STEP).filter(|to| *to + PAUSE_MAX < until).unwrap_or(until);
-            let (oldest, newest) = (ago(from).as_secs_f64(), ago(to).as_secs_f64());
+            let step_end = from + TRAFFIC_STEP;
+            let to = if step_end + PAUSE_MAX < until { step_end } else { until };
+            let oldest = ago(from).as_secs_f64();
+            let newest = ago(to).as_secs_f64();
             // The steps of each member begin at its own start, so they count by their overlaps.
-            let share =
-                |(from, to, rate): (f64, f64, f64)| rate * (from.min(oldest) - to.max(newest)).max(0.0);
+            let share = |step: TrafficStep| {
+                let overlap = step.began_ago.min(oldest) - step.ended_ago.max(newest);
+                step.rate * overlap.max(0.0)
+            };
             let requests: f64 = round.traffic.iter().flat_map(steps).map(share).sum();
             self.samples.push_back(Sample { from, to, requests: requests.round() as u64 });
             from = to;
@@ -201,7 +216,8 @@ impl History {
     pub fn stopped(&mut self, id: u64, name: &str, at: Instant) {
         let moment = Moment { at, is_exact: true };
         self.members.entry(id).or_default().silence = Some(moment);
-        (self.is_leaderless, self.told_at) = (true, Some(at));
+        self.is_leaderless = true;
+        self.told_at = Some(at);
         let text = format!("{name}, the leader, is stopped by the button");
         self.add(moment, "silent", format!("{name} is stopped"), text);
     }
@@ -224,15 +240,21 @@ impl History {
         let Some(Known { silence: Some(silence), last, .. }) = self.members.get(&id) else {
             return Value::Null;
         };
-        let last = last.map(|(at, role, term, index)| {
-            json!({"ago_ms": age_ms(at, now), "role": role, "term": term, "index": index})
+        let last = last.map(|LastAnswer { at, role, term, commit_index }| {
+            json!({"ago_ms": age_ms(at, now), "role": role, "term": term, "index": commit_index})
         });
         json!({"ms": age_ms(silence.at, now), "exact": silence.is_exact, "last": last})
     }
 
     /// The answered requests, by the interval between two rounds.
     pub fn samples(&self, now: Instant) -> Value {
-        let sample = |Sample { from, to, requests }: &Sample| json!({"from_ms": age_ms(*from, now), "to_ms": age_ms(*to, now), "requests": requests});
+        let sample = |sample: &Sample| {
+            json!({
+                "from_ms": age_ms(sample.from, now),
+                "to_ms": age_ms(sample.to, now),
+                "requests": sample.requests,
+            })
+        };
         self.samples.iter().map(sample).collect()
     }
 
@@ -246,13 +268,47 @@ impl History {
     }
 }
 
-/// The steps of a member's traffic: how many seconds ago each began and ended, and its rate. The
-/// period of the response is that of the newest step.
-fn steps(traffic: &TrafficResponse) -> impl Iterator<Item = (f64, f64, f64)> {
+impl Counts {
+    /// Every counter is 0 at its member's start, which serves as a round before the first.
+    fn at_start(round: &Round, counts: &BTreeMap<u64, u64>) -> Option<Counts> {
+        let youngest = counts.keys().filter_map(|id| round.uptime(*id)).min()?;
+        let at = round.at.checked_sub(youngest)?;
+        Some(Counts { at, by_member: counts.keys().map(|id| (*id, 0)).collect() })
+    }
+
+    /// The requests between these counts and those of `round`, if it is known when they came.
+    fn sample_until(&self, round: &Round, counts: &BTreeMap<u64, u64>) -> Option<Sample> {
+        let span = round.at.duration_since(self.at);
+        let mut requests = 0;
+        for (id, count) in counts {
+            let has_restarted = round.uptime(*id).is_some_and(|uptime| uptime < span);
+            if has_restarted {
+                requests += count;
+            } else if let Some(before) = self.by_member.get(id) {
+                requests += count.saturating_sub(*before);
+            }
+        }
+
+        // A pause hides when its requests came, unless there were none.
+        let was_idle = requests == 0 && counts.keys().eq(self.by_member.keys());
+        (span <= PAUSE_MAX || was_idle).then_some(Sample { from: self.at, to: round.at, requests })
+    }
+}
+
+/// One step of a member's traffic. Its times are in seconds.
+struct TrafficStep {
+    began_ago: f64,
+    ended_ago: f64,
+    /// Requests per second.
+    rate: f64,
+}
+
+/// The steps, newest first. The period of the response is that of the newest step.
+fn steps(traffic: &TrafficResponse) -> impl Iterator<Item = TrafficStep> {
     let length = TRAFFIC_STEP.as_secs_f64();
     traffic.rates.iter().zip(0u32..).map(move |(rate, number)| {
-        let from = traffic.seconds + length * f64::from(number);
-        (from, (from - length).max(0.0), f64::from(*rate))
+        let began_ago = traffic.seconds + length * f64::from(number);
+        TrafficStep { began_ago, ended_ago: (began_ago - length).max(0.0), rate: f64::from(*rate) }
     })
 }
 

@@ -60,13 +60,15 @@ impl Cluster {
         let arrived = Instant::now();
         let mut newest = Arc::clone(&self.round).lock_owned().await;
         let has_changed = self.has_changed.swap(false, Ordering::Relaxed);
-        if let Some(round) = newest.as_ref().filter(|_| !has_changed)
+        if !has_changed
+            && let Some(round) = newest.as_ref()
             && arrived.duration_since(round.at) < ROUND_LIFETIME
             && (round.is_for_root || !visitor.is_root)
         {
             return Ok(Arc::clone(round));
         }
-        let (cluster, visitor) = (Arc::clone(self), visitor.clone());
+        let cluster = Arc::clone(self);
+        let visitor = visitor.clone();
         // A visitor who leaves must not cancel a round that others wait for.
         detached(async move {
             let has_paused = cluster.history().has_paused(Instant::now());
@@ -84,7 +86,7 @@ impl Cluster {
         let Some(name) = member else {
             let mut document = view.cluster();
             document["stopping"] = json!(self.crasher.as_ref().is_some_and(Crasher::is_busy));
-            document["recording"] = json!(self.recorder.running().filter(|_| visitor.is_root));
+            document["recording"] = json!(if visitor.is_root { self.recorder.running() } else { None });
             return Ok(Reply::json(document));
         };
         let unknown = || Error::new(404, format!("this cluster has no member {name}"));
@@ -92,9 +94,10 @@ impl Cluster {
     }
 
     async fn respond(self: Arc<Self>, request: Request) -> Result<Reply, Error> {
-        let visitor = match is_for_status(&request) {
-            true => Visitor::for_status(&request, &self.members).await?,
-            false => Visitor::of(&request, &self.members).await?,
+        let visitor = if is_for_status(&request) {
+            Visitor::for_status(&request, &self.members).await?
+        } else {
+            Visitor::of(&request, &self.members).await?
         };
         let (method, path) = request.route();
         let document = match (method, &path[..]) {

@@ -36,31 +36,38 @@ pub struct Round {
 impl Round {
     /// Asks all members, with the permissions of one visitor.
     pub async fn ask(members: &Members, visitor: &Visitor, has_paused: bool) -> Round {
-        let (at, listed) = (Instant::now(), members.list().await);
+        let at = Instant::now();
+        let listed = members.list().await;
         let answers = join_all(listed.iter().map(|member| ask(members, member, visitor, at)));
-        let recalling = listed.iter().filter(|_| has_paused && visitor.is_root).map(|member| async move {
-            let mut client = client::load(members.connections.to(member, &visitor.token));
-            // The rates cover ten minutes in any case, and the shortest period has the fewest rows.
-            let answer = timeout(ANSWER_TIME_MAX, client.traffic(TrafficRequest::default())).await;
-            Some(answer.ok()?.ok()?.into_inner())
-        });
-        let (answers, traffic) = tokio::join!(answers, join_all(recalling));
+        let recalling = async {
+            if has_paused && visitor.is_root {
+                join_all(listed.iter().map(|member| recall(members, member, visitor))).await
+            } else {
+                Vec::new()
+            }
+        };
+        let (answers, traffic) = tokio::join!(answers, recalling);
+
         let traffic = traffic.into_iter().flatten().collect();
         let (summaries, details): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
         let details = listed.iter().zip(details).filter_map(|(member, details)| Some((member.id, details?)));
         let details = details.collect();
+
         let mut report = Report::of_summaries(listed.into_iter().zip(summaries), members.observers());
         if let Some(informant) = report.informant() {
             let mut client = client::shards(members.connections.to(informant, &None));
-            let map = timeout(ANSWER_TIME_MAX, client.replicas(ReplicasRequest {})).await;
-            report.shards = map.ok().and_then(|map| Health::new(map.ok()?.into_inner(), &report.members));
+            report.shards = match timeout(ANSWER_TIME_MAX, client.replicas(ReplicasRequest {})).await {
+                Ok(Ok(map)) => Health::new(map.into_inner(), &report.members),
+                _ => None,
+            };
         }
         Round { at, report, details, is_for_root: visitor.is_root, traffic }
     }
 
     /// How long a member's process has been running.
     pub fn uptime(&self, id: u64) -> Option<Duration> {
-        Duration::try_from_secs_f64(self.details.get(&id)?["uptime_ms"].as_f64()? / 1000.0).ok()
+        let uptime_ms = self.details.get(&id)?["uptime_ms"].as_f64()?;
+        Duration::try_from_secs_f64(uptime_ms / 1000.0).ok()
     }
 }
 
@@ -81,10 +88,23 @@ async fn ask(
         }
     };
     let details = async {
-        let channel = visitor.is_root.then(|| members.connections.to(member, &visitor.token))?;
+        if !visitor.is_root {
+            return None;
+        }
+        let channel = members.connections.to(member, &visitor.token);
         timeout_at(deadline, inspect(channel)).await.ok()?
     };
     tokio::join!(summary, details)
+}
+
+/// The traffic that a member remembers, if it answers in time.
+async fn recall(members: &Members, member: &Member, visitor: &Visitor) -> Option<TrafficResponse> {
+    let mut client = client::load(members.connections.to(member, &visitor.token));
+    // The rates cover ten minutes in any case, and the shortest period has the fewest rows.
+    match timeout(ANSWER_TIME_MAX, client.traffic(TrafficRequest::default())).await {
+        Ok(Ok(traffic)) => Some(traffic.into_inner()),
+        _ => None,
+    }
 }
 
 async fn inspect(channel: Channel) -> Option<Value> {

@@ -56,25 +56,36 @@ struct Election {
     at: Instant,
 }
 
+/// The members of this process that have a vote.
+struct LocalVoters {
+    /// The one that leads in the newest term, with that term.
+    leader: Option<(Member, u64)>,
+    others: Vec<Member>,
+}
+
 impl Cluster {
-    /// The members of this process that have a vote: the leader, if there is one, and the others.
-    async fn local_voters(&self) -> (Option<(Member, u64)>, Vec<Member>) {
-        let (mut leader, mut others) = (None::<(Member, u64)>, Vec::new());
+    async fn local_voters(&self) -> LocalVoters {
         let listed = self.members.list().await;
-        let (backends, observers) = (self.members.local.backends(), self.members.observers());
-        for member in
-            listed.into_iter().filter(|member| !member.is_learner && !observers.contains(&member.id))
-        {
+        let backends = self.members.local.backends();
+        let observers = self.members.observers();
+        let has_vote = |member: &Member| !member.is_learner && !observers.contains(&member.id);
+
+        let mut leader: Option<(Member, u64)> = None;
+        let mut others = Vec::new();
+        for member in listed.into_iter().filter(has_vote) {
             let backend = backends.iter().find(|backend| backend.identity().member_id == member.id);
             let Some(position) = backend.map(|backend| backend.position()) else { continue };
             let is_newest = leader.as_ref().is_none_or(|(_, term)| position.term > *term);
             if position.leader == Some(member.id) && is_newest {
-                others.extend(leader.replace((member, position.term)).map(|(deposed, _)| deposed));
+                if let Some((deposed, _)) = leader {
+                    others.push(deposed);
+                }
+                leader = Some((member, position.term));
             } else {
                 others.push(member);
             }
         }
-        (leader, others)
+        LocalVoters { leader, others }
     }
 
     async fn send(&self, member: &Member, visitor: &Visitor, Put(request): Put) -> Sent {
@@ -90,11 +101,12 @@ impl Cluster {
 
     /// Sends the visitor's put to a follower, so that it takes the same way as in the experiment.
     pub(super) async fn put(&self, visitor: &Visitor, put: Put) -> Result<Value, Error> {
-        let (leader, others) = self.local_voters().await;
+        let LocalVoters { leader, others } = self.local_voters().await;
         let member = others.first().or(leader.as_ref().map(|(leader, _)| leader));
         let member = member.ok_or_else(|| Error::new(503, "no member runs at the moment"))?;
         let Sent { through, sent, answered, result } = self.send(member, visitor, put).await;
-        let (revision, took) = (result?, in_words(answered - sent));
+        let revision = result?;
+        let took = in_words(answered - sent);
         let sentence =
             format!("Your put went to {through} and was stored at revision {revision} after {took}.");
         Ok(json!({"sentence": sentence, "revision": revision, "steps": []}))
@@ -105,10 +117,15 @@ impl Cluster {
         let busy = || Error::new(409, "a member is stopped already, and restarts in a few seconds");
         let turn = crasher.turn().ok_or_else(busy)?;
         let no_leader = || Error::new(409, "no member of this process leads at the moment");
-        self.local_voters().await.0.ok_or_else(no_leader)?;
+        self.local_voters().await.leader.ok_or_else(no_leader)?;
+
         let recording = self.recorder.start(visitor, RECORDING_LENGTH, DOWNTIME).await;
-        let note = |text: String| recording.iter().for_each(|recording| recording.note(text.clone()));
-        let (leader, others) = self.local_voters().await;
+        let note = |text: String| {
+            if let Ok(recording) = &recording {
+                recording.note(text);
+            }
+        };
+        let LocalVoters { leader, others } = self.local_voters().await;
         let (leader, term) = leader.ok_or_else(no_leader)?;
         let stopped = name(&leader);
         {
@@ -125,6 +142,7 @@ impl Cluster {
         let began = Instant::now();
         self.history().stopped(leader.id, &stopped, began);
         self.has_changed.store(true, Ordering::Relaxed);
+
         let sending = async {
             let member = others.first()?;
             note(format!("Your put is sent to {}", name(member)));
@@ -137,6 +155,7 @@ impl Cluster {
             Some(election)
         };
         let (sent, election) = tokio::join!(sending, electing);
+
         let mut story = tell(&stopped, began, sent.as_ref(), election.as_ref());
         match &recording {
             Ok(recording) => story["run"] = json!(recording.id()),
@@ -171,23 +190,36 @@ impl Sent {
     }
 }
 
+/// One line of the experiment's story.
+struct Step {
+    at: Instant,
+    kind: &'static str,
+    text: String,
+}
+
 /// The outcome in a sentence, and the steps with their times since the crash.
 fn tell(stopped: &str, began: Instant, put: Option<&Sent>, election: Option<&Election>) -> Value {
-    let mut steps = vec![(began, "stop", format!("{stopped}, the leader, stops without warning"))];
+    let mut steps = Vec::new();
+    let mut add = |at, kind, text| steps.push(Step { at, kind, text });
+    add(began, "stop", format!("{stopped}, the leader, stops without warning"));
     if let Some(put) = put {
-        steps.push((put.sent, "put", format!("Your put is sent to {}", put.through)));
+        add(put.sent, "put", format!("Your put is sent to {}", put.through));
     }
     if let Some(Election { leader, term, at }) = election {
         // The election is noticed by polling, so a quick put can seem to overtake it.
         let at = put.filter(|put| put.result.is_ok()).map_or(*at, |put| put.answered.min(*at));
-        steps.push((at, "leader", format!("{leader} is elected, and leads term {term}")));
+        add(at, "leader", format!("{leader} is elected, and leads term {term}"));
     }
     if let Some(put) = put {
         let kind = if put.result.is_ok() { "stored" } else { "failed" };
-        steps.push((put.answered, kind, format!("Your put {}", put.outcome())));
+        add(put.answered, kind, format!("Your put {}", put.outcome()));
     }
-    steps.sort_by_key(|(at, ..)| *at);
-    let step = |(at, kind, text): (Instant, &str, String)| json!({"ms": (at - began).as_secs_f64() * 1000.0, "kind": kind, "text": text});
+    steps.sort_by_key(|step| step.at);
+
+    let step = |Step { at, kind, text }| {
+        let ms = (at - began).as_secs_f64() * 1000.0;
+        json!({"ms": ms, "kind": kind, "text": text})
+    };
     json!({
         "sentence": sentence(stopped, put, election),
         "revision": put.and_then(|put| put.result.as_ref().ok()),

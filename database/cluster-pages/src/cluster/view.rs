@@ -60,17 +60,26 @@ impl View<'_> {
 
     /// A part of the cluster's state as the leader sees it, or else as any member does.
     fn common(&self, part: &str) -> Option<&Value> {
-        let (details, leader) = (&self.round.details, self.round.report.leader());
+        if !self.visitor.is_root {
+            return None;
+        }
+        let details = &self.round.details;
+        let leader = self.round.report.leader();
         let seen = leader.and_then(|id| details.get(&id)).or_else(|| details.values().next());
-        seen.filter(|_| self.visitor.is_root).map(|details| &details[part])
+        seen.map(|details| &details[part])
     }
 
     fn details(&self, member: &MemberStatus) -> &Value {
-        self.round.details.get(&member.member.id).filter(|_| self.visitor.is_root).unwrap_or(&Value::Null)
+        if !self.visitor.is_root {
+            return &Value::Null;
+        }
+        self.round.details.get(&member.member.id).unwrap_or(&Value::Null)
     }
 
     fn row(&self, member: &MemberStatus) -> Value {
-        let (report, details, id) = (&self.round.report, self.details(member), member.member.id);
+        let report = &self.round.report;
+        let details = self.details(member);
+        let id = member.member.id;
         let is_candidate = details["role"].as_str().is_some_and(|role| role.ends_with("candidate"));
         let status = member.answer.as_ref().ok().map(|status| {
             json!({

@@ -9,6 +9,7 @@ use synod_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequ
 use synod_client as client;
 use synod_client::escape::unescape;
 use synod_web::Error;
+use tonic::Status;
 
 use super::{Store, read_key};
 use crate::errors::of_status;
@@ -47,21 +48,18 @@ impl Store {
             target_union: Some(TargetUnion::ModRevision(revision)),
             ..Default::default()
         };
-        let present = Operation::RequestRange(RangeRequest { key, keys_only: true, ..Default::default() });
-        let [success, failure] =
-            [operation, present].map(|request| vec![RequestOp { request: Some(request) }]);
-        let request = TxnRequest { compare: vec![compare], success, failure };
-        let response = client::kv(self.channel.clone()).txn(request).await.map_err(|status| {
-            let mut error = of_status(status);
-            if error.status == 503 {
-                error.message += "; whether the change has happened is not known";
-            }
-            error
-        });
-        let response = response?.into_inner();
+        let read = Operation::RequestRange(RangeRequest { key, keys_only: true, ..Default::default() });
+        let request = TxnRequest {
+            compare: vec![compare],
+            success: vec![RequestOp { request: Some(operation) }],
+            failure: vec![RequestOp { request: Some(read) }],
+        };
+        let response = client::kv(self.channel.clone()).txn(request).await.map_err(error_of_change)?;
+        let response = response.into_inner();
         if response.succeeded {
             return Ok(json!({"revision": response.header.map(|header| header.revision)}));
         }
+
         let present = match response.responses.first().and_then(|outcome| outcome.response.as_ref()) {
             Some(Outcome::ResponseRange(range)) => range.kvs.first().map_or(0, |pair| pair.mod_revision),
             _ => 0,
@@ -75,8 +73,18 @@ impl Store {
     }
 }
 
+fn error_of_change(status: Status) -> Error {
+    let mut error = of_status(status);
+    if error.status == 503 {
+        error.message += "; whether the change has happened is not known";
+    }
+    error
+}
+
 fn key_and_revision(body: &Value) -> Result<(Bytes, i64), Error> {
     let revision = body["if_revision"].as_i64().filter(|revision| *revision >= 0);
     let missing = || Error::bad("expected `if_revision`: the key's revision, or 0 for a new key");
-    Ok((read_key(body["key"].as_str())?.into(), revision.ok_or_else(missing)?))
+    let key = read_key(body["key"].as_str())?;
+    let revision = revision.ok_or_else(missing)?;
+    Ok((key.into(), revision))
 }

@@ -26,6 +26,14 @@ fn first_key(prefix: &[u8], after: &[u8]) -> Bytes {
     Bytes::from([after, &[0]].concat().max(prefix.to_vec()))
 }
 
+/// The beginning of a key up to the slash that ends its group, if it is in a group below `prefix`.
+fn group_of(prefix: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+    let leading_slashes = key[prefix.len()..].iter().take_while(|byte| **byte == b'/').count();
+    let name_start = prefix.len() + leading_slashes;
+    let slash = key[name_start..].iter().position(|byte| *byte == b'/')?;
+    Some(key[..=name_start + slash].to_vec())
+}
+
 fn parameter(request: &Request, name: &str) -> Result<Vec<u8>, Error> {
     unescape(request.parameter(name).unwrap_or_default()).map_err(Error::bad)
 }
@@ -35,45 +43,65 @@ impl Store {
     /// belong to the name of a group, so `/app/` is a group below the empty prefix.
     pub(super) async fn groups(&self, request: &Request) -> Result<Value, Error> {
         let prefix = parameter(request, "prefix")?;
-        let group_of = |key: &[u8]| {
-            let name = prefix.len() + key[prefix.len()..].iter().take_while(|byte| **byte == b'/').count();
-            key[name..].iter().position(|byte| *byte == b'/').map(|slash| key[..=name + slash].to_vec())
-        };
-        let (mut key, range_end, mut groups) = (first_key(&prefix, &[]), prefix_end(&prefix), Vec::new());
+        let range_end = prefix_end(&prefix);
+        let mut key = first_key(&prefix, &[]);
+        let mut groups = Vec::new();
         for _ in 0..PAGES_MAX {
-            let (range_end, limit) = (range_end.clone(), PAGE_KEYS);
-            let page = RangeRequest { key, range_end, limit, keys_only: true, ..RangeRequest::default() };
-            let page = self.range(page).await.map_err(of_status)?;
-            key = match (page.kvs.iter().find_map(|pair| group_of(&pair.key)), page.kvs.last()) {
-                (Some(_), _) if groups.len() == GROUPS_MAX => break,
-                (Some(group), _) => {
-                    let (key, range_end) = (Bytes::from(group.clone()), prefix_end(&group));
-                    let all = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
-                    let count = self.range(all).await.map_err(of_status)?.count;
-                    groups.push(json!({"prefix": escape(&group), "count": count}));
-                    prefix_end(&group)
-                }
-                (None, Some(last)) if page.more => first_key(&prefix, &last.key),
-                (None, _) => return Ok(json!({"groups": groups, "more": false})),
+            let page = RangeRequest {
+                key,
+                range_end: range_end.clone(),
+                limit: PAGE_KEYS,
+                keys_only: true,
+                ..RangeRequest::default()
             };
+            let page = self.range(page).await.map_err(of_status)?;
+
+            if let Some(group) = page.kvs.iter().find_map(|pair| group_of(&prefix, &pair.key)) {
+                if groups.len() == GROUPS_MAX {
+                    break;
+                }
+                let count = self.count_keys(&group).await?;
+                groups.push(json!({"prefix": escape(&group), "count": count}));
+                key = prefix_end(&group);
+            } else if page.more
+                && let Some(last) = page.kvs.last()
+            {
+                key = first_key(&prefix, &last.key);
+            } else {
+                return Ok(json!({"groups": groups, "more": false}));
+            }
         }
         Ok(json!({"groups": groups, "more": true}))
     }
 
+    async fn count_keys(&self, prefix: &[u8]) -> Result<i64, Error> {
+        let all = RangeRequest {
+            key: Bytes::copy_from_slice(prefix),
+            range_end: prefix_end(prefix),
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        Ok(self.range(all).await.map_err(of_status)?.count)
+    }
+
     /// The bytes of the next keys and values with `prefix` that follow `after`, without history.
     pub(super) async fn size(&self, request: &Request) -> Result<Value, Error> {
-        let (prefix, mut after) = (parameter(request, "prefix")?, parameter(request, "after")?);
-        let (mut bytes, mut limit) = (0, FIRST_PAGE_KEYS);
+        let prefix = parameter(request, "prefix")?;
+        let mut after = parameter(request, "after")?;
+        let mut bytes = 0;
+        let mut limit = FIRST_PAGE_KEYS;
         for _ in 0..PAGES_MAX {
-            let (key, range_end) = (first_key(&prefix, &after), prefix_end(&prefix));
+            let key = first_key(&prefix, &after);
+            let range_end = prefix_end(&prefix);
             let page = RangeRequest { key, range_end, limit, ..RangeRequest::default() };
             let page = self.range(page).await.map_err(of_status)?;
             let read: usize = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
             bytes += read;
-            let Some(last) = page.kvs.last().filter(|_| page.more) else {
-                return Ok(json!({"bytes": bytes, "after": null}));
-            };
-            after = last.key.to_vec();
+
+            match page.kvs.last() {
+                Some(last) if page.more => after = last.key.to_vec(),
+                _ => return Ok(json!({"bytes": bytes, "after": null})),
+            }
             if bytes >= MEASURED_BYTES {
                 break;
             }

@@ -43,6 +43,7 @@ impl Keys {
         let member = self.members.entry_of(identity.member_id).await?;
         let channel = self.members.connections.to(&member, &visitor.token);
         let store = Store { channel, member: name(&member), has_leader: position.leader.is_some() };
+
         let document = match (method, &path[..]) {
             ("GET", ["keys"]) => store.list(&request).await,
             ("GET", ["keys", "readable"]) => store.readable(visitor.name).await,

@@ -42,21 +42,27 @@ impl Store {
     /// The keys with `prefix` that follow `after`, without their values.
     pub(super) async fn list(&self, request: &Request) -> Result<Value, Error> {
         let bytes = |name| unescape(request.parameter(name).unwrap_or_default()).map_err(Error::bad);
-        let (prefix, mut after) = (bytes("prefix")?, bytes("after")?);
+        let prefix = bytes("prefix")?;
+        let mut after = bytes("after")?;
         // A key is never empty, so this is the first key after `after` in any case.
         after.push(0);
-        let (key, range_end) = (Bytes::from(after.max(prefix.clone())), prefix_end(&prefix));
+        let key = Bytes::from(after.max(prefix.clone()));
+        let range_end = prefix_end(&prefix);
         let limit = request.number("limit")?.unwrap_or(KEYS_MAX).clamp(1, KEYS_MAX);
         let page = RangeRequest { key, range_end, limit, keys_only: true, ..RangeRequest::default() };
         let found = self.range(page).await.map_err(of_status)?;
+
         let mut in_all = None;
         if found.kvs.is_empty() {
-            let (key, range_end) = (OPEN.into(), OPEN.into());
-            let all = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+            let all = RangeRequest {
+                key: OPEN.into(),
+                range_end: OPEN.into(),
+                count_only: true,
+                ..RangeRequest::default()
+            };
             // The visitor may lack the permission to count them.
             in_all = self.range(all).await.ok().map(|all| all.count);
         }
-        let row = |pair: &KeyValue| json!({"key": escape(&pair.key), "revision": pair.mod_revision, "lease": lease_id(pair)});
         Ok(json!({
             "keys": found.kvs.iter().map(row).collect::<Value>(),
             "count": found.count,
@@ -71,9 +77,10 @@ impl Store {
     /// The keys and prefixes that a user's roles may read. A search must lie within them.
     pub(super) async fn readable(&self, user: Option<String>) -> Result<Value, Error> {
         let Some(name) = user else { return Ok(json!([])) };
-        let (mut client, mut ranges) = (client::auth(self.channel.clone()), Vec::new());
-        for role in client.user_get(AuthUserGetRequest { name }).await.map_err(of_status)?.into_inner().roles
-        {
+        let mut client = client::auth(self.channel.clone());
+        let user = client.user_get(AuthUserGetRequest { name }).await.map_err(of_status)?.into_inner();
+        let mut ranges = Vec::new();
+        for role in user.roles {
             let role = client.role_get(AuthRoleGetRequest { role }).await.map_err(of_status)?.into_inner();
             for permission in role.perm.iter().filter(|permission| permission.perm_type() != Type::Write) {
                 let is_prefix = prefix_end(&permission.key) == permission.range_end;
@@ -103,11 +110,12 @@ impl Store {
                 break "more";
             }
         };
-        let lease =
-            match found.first().filter(|pair| pair.lease != 0 && request.parameter("before").is_none()) {
-                Some(pair) => self.lease(pair.lease).await,
-                None => Value::Null,
-            };
+
+        let is_first_page = request.parameter("before").is_none();
+        let lease = match found.first() {
+            Some(newest) if newest.lease != 0 && is_first_page => self.lease(newest.lease).await,
+            _ => Value::Null,
+        };
         Ok(json!({
             "key": escape(&key),
             "revisions": found.iter().map(revision).collect::<Value>(),
@@ -132,7 +140,8 @@ impl Store {
     /// The whole value of one revision.
     pub(super) async fn download(&self, request: &Request) -> Result<File, Error> {
         let key = Bytes::from(read_key(request.parameter("key"))?);
-        let pair = self.get(&key, request.number("revision")?.unwrap_or(0)).await.map_err(of_status)?;
+        let revision = request.number("revision")?.unwrap_or(0);
+        let pair = self.get(&key, revision).await.map_err(of_status)?;
         let pair = pair.ok_or_else(|| Error::new(404, "the key does not exist at this revision"))?;
         let name = format!("value-{}.bin", pair.mod_revision);
         Ok(File { name, media_type: "application/octet-stream", content: pair.value })
@@ -142,6 +151,11 @@ impl Store {
 /// As etcdctl prints it. A number in JSON would lose its last digits.
 fn lease_id(pair: &KeyValue) -> Option<String> {
     (pair.lease != 0).then(|| format!("{:016x}", pair.lease))
+}
+
+/// A key in a list.
+fn row(pair: &KeyValue) -> Value {
+    json!({"key": escape(&pair.key), "revision": pair.mod_revision, "lease": lease_id(pair)})
 }
 
 fn revision(pair: &KeyValue) -> Value {

@@ -27,7 +27,7 @@ pub struct Clocks {
     pub offsets: Vec<i64>,
     /// The largest possible error between the times of two parts.
     pub error: i64,
-    /// The same among parts with messages in both directions, if there are any.
+    /// The largest error among parts with messages in both directions, if there are any.
     pub error_of_exchanges: Option<i64>,
 }
 
@@ -44,11 +44,13 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
     let own = gathered.parts.len();
     let mut bounds = vec![vec![UNBOUNDED; own + 1]; own + 1];
     for (number, part) in gathered.parts.iter().enumerate() {
-        (bounds[own][number], bounds[number][own]) = (part.began_by, -part.began_after);
+        bounds[own][number] = part.began_by;
+        bounds[number][own] = -part.began_after;
     }
     for Flight { from, left, to, arrived } in flights {
         bounds[to][from] = bounds[to][from].min(arrived - left);
     }
+
     let mut slack = 0;
     let distances = loop {
         match shortest_paths(&bounds, slack) {
@@ -56,6 +58,7 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
             None => slack = SLACK_MIN.max(2 * slack),
         }
     };
+
     let sum =
         |clock: usize| (0..=own).map(|base| distances[base][clock] - distances[clock][base]).sum::<i64>();
     let middle: Vec<i64> = (0..own).map(|part| sum(part).div_euclid(2 * (own as i64 + 1))).collect();
@@ -64,6 +67,7 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
     // The maximum of two solutions satisfies the bounds too.
     let offsets: Vec<i64> =
         (0..own).map(|part| (middle[part] + shift).max(latest[part] - EARLY_MAX)).collect();
+
     let pairs = (0..own).flat_map(|one| (0..own).map(move |other| (one, other)));
     let error =
         |(one, other): (usize, usize)| distances[one][other] - (offsets[other] - offsets[one]) + slack;
@@ -86,7 +90,9 @@ fn shortest_paths(bounds: &[Vec<i64>], slack: i64) -> Option<Vec<Vec<i64>>> {
         let onward = distances[via].clone();
         for row in &mut distances {
             let first = row[via];
-            row.iter_mut().zip(&onward).for_each(|(direct, second)| *direct = (*direct).min(first + second));
+            for (direct, second) in row.iter_mut().zip(&onward) {
+                *direct = (*direct).min(first + second);
+            }
         }
         if (0..clocks).any(|clock| distances[clock][clock] < 0) {
             return None;

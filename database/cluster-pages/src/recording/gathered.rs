@@ -74,12 +74,11 @@ impl Gathered {
         match report {
             Report::Records { member, asked, mut response } => {
                 if let Some(began_after) = asked {
-                    let records = Vec::new();
                     self.parts.push(Part {
                         member,
                         began_after,
                         began_by: time,
-                        records,
+                        records: Vec::new(),
                         known_until: 0,
                         end: None,
                     });
@@ -135,7 +134,8 @@ impl Gathered {
     }
 }
 
-/// A time that a member has sent. Sums of a few such times do not overflow.
+/// A time that a member has sent, cut off so that sums of a few such times do not overflow.
 pub fn nanos(time: u64) -> i64 {
-    time.min(1 << 50) as i64
+    const NANOS_MAX: u64 = 1 << 50;
+    time.min(NANOS_MAX) as i64
 }

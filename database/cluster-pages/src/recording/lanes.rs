@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use synod_api::inspect::departure::Outcome;
 use synod_api::inspect::record::Event;
-use synod_api::inspect::{Call, Step};
+use synod_api::inspect::{Call, Item, Step};
 
 use super::clocks::{self, Clocks};
 use super::gathered::{Gathered, PartEnd, nanos};
@@ -70,6 +70,7 @@ impl<'a> Aligned<'a> {
         let mut aligned = Aligned { gathered, messages, clocks, horizon: 0, crashes: Vec::new() };
         let parts = 0..gathered.parts.len();
         aligned.crashes = parts.clone().map(|part| aligned.find_crash(part)).collect();
+
         let ends = parts.clone().map(|part| aligned.crashes[part].unwrap_or(aligned.known_until(part)));
         let newest = ends.max().unwrap_or(0);
         let limits = parts.filter(|part| match gathered.parts[*part].end {
@@ -88,9 +89,8 @@ impl<'a> Aligned<'a> {
     /// up or down.
     fn link_change(&self, peer: u64, is_up: bool, from: i64, sees: impl Fn(usize) -> bool) -> Option<i64> {
         let changes = self.messages.link_changes.iter();
-        let changes =
-            changes.filter(|change| (change.peer, change.is_up) == (peer, is_up) && sees(change.part));
         changes
+            .filter(|change| change.peer == peer && change.is_up == is_up && sees(change.part))
             .map(|change| self.clocks.offsets[change.part] + change.time)
             .filter(|time| *time >= from)
             .min()
@@ -99,7 +99,8 @@ impl<'a> Aligned<'a> {
     /// A call also breaks off when only its connection fails. So a member counts as down if its
     /// peers have lost it too, or if no peer can tell.
     fn find_crash(&self, number: usize) -> Option<i64> {
-        let (parts, last) = (&self.gathered.parts, self.known_until(number));
+        let parts = &self.gathered.parts;
+        let last = self.known_until(number);
         let Some(PartEnd::Lost(lost)) = parts[number].end else { return None };
         let peer = self.gathered.members[parts[number].member].id;
         let noticed = self.link_change(peer, false, last - self.clocks.error, |_| true);
@@ -109,7 +110,8 @@ impl<'a> Aligned<'a> {
             |other: usize| parts[other].member != parts[number].member && self.covers(other, lost);
         match noticed {
             Some(noticed) => Some(lost.min(noticed - 1).max(last)),
-            None => (!(0..parts.len()).any(is_witness)).then_some(lost.max(last)),
+            None if (0..parts.len()).any(is_witness) => None,
+            None => Some(lost.max(last)),
         }
     }
 
@@ -121,7 +123,8 @@ impl<'a> Aligned<'a> {
 
     /// The events of a member up to the horizon. Its requests are added to `requests`.
     pub fn lane(&self, member: usize, requests: &mut Vec<Request<'a>>) -> Vec<(i64, Entry<'a>)> {
-        let (mut lane, mut down_since) = (Vec::new(), None);
+        let mut lane = Vec::new();
+        let mut down_since = None;
         for (number, part) in self.gathered.parts_of(member) {
             if let Some(crash) = down_since {
                 // Its peers may see a member before it records again.
@@ -140,7 +143,8 @@ impl<'a> Aligned<'a> {
     }
 
     fn add_records(&self, part: usize, lane: &mut Vec<(i64, Entry<'a>)>, requests: &mut Vec<Request<'a>>) {
-        let (member, mut open) = (self.gathered.parts[part].member, HashMap::new());
+        let member = self.gathered.parts[part].member;
+        let mut open = HashMap::new();
         // The step that has applied entries, as long as only answers have followed it.
         let mut applied = None;
         for record in &self.gathered.parts[part].records {
@@ -149,19 +153,18 @@ impl<'a> Aligned<'a> {
                 _ if time > self.horizon => break,
                 Some(Event::Step(step)) => {
                     let input = step.input.as_ref();
-                    let is_its_command = |call: &Call| {
-                        input.is_some_and(|input| {
-                            input.kind == "command"
-                                && (input.text == call.text || input.routine && call.kind == "range")
-                        })
-                    };
-                    let request = match lane.last() {
-                        Some((_, Entry::Request(last))) if is_its_command(requests[*last].call) => {
+                    let request = match (lane.last(), input) {
+                        (Some((_, Entry::Request(last))), Some(input))
+                            if is_command_of(input, requests[*last].call) =>
+                        {
                             Some(*last)
                         }
                         _ => None,
                     };
-                    lane.truncate(lane.len() - usize::from(request.is_some()));
+                    // The step takes the place of its request.
+                    if request.is_some() {
+                        lane.pop();
+                    }
                     applied = input.is_some_and(|input| input.kind == "done").then_some(lane.len());
                     lane.push((time, Entry::Step { part, step, request, answers: Vec::new() }));
                 }
@@ -174,7 +177,7 @@ impl<'a> Aligned<'a> {
                 Some(Event::Answer(call)) => {
                     let Some(request) = open.remove(&call.id) else { continue };
                     requests[request].answer = Some((time, call));
-                    let sender = applied.filter(|_| call.kind != "abandoned");
+                    let sender = if call.kind == "abandoned" { None } else { applied };
                     if let Some((_, Entry::Step { answers, .. })) = sender.map(|step| &mut lane[step]) {
                         answers.push(request);
                     }
@@ -197,6 +200,7 @@ impl<'a> Aligned<'a> {
             return sender_crash
                 .map_or((self.horizon, Fate::InFlight), |crash| (crash, Fate::Dropped("never left")));
         };
+
         let receiver = self.gathered.position(message.send.peer);
         let parts = receiver.into_iter().flat_map(|member| self.gathered.parts_of(member));
         let part = parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
@@ -224,4 +228,10 @@ impl<'a> Aligned<'a> {
     pub fn has_crash(&self) -> bool {
         self.crashes.iter().flatten().any(|crash| *crash <= self.horizon)
     }
+}
+
+/// Whether the input of a step is the command for a client's call.
+fn is_command_of(input: &Item, call: &Call) -> bool {
+    let is_its_read = input.routine && call.kind == "range";
+    input.kind == "command" && (input.text == call.text || is_its_read)
 }

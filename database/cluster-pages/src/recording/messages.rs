@@ -32,7 +32,9 @@ pub struct LinkChange {
 pub struct Messages<'a> {
     pub all: Vec<Message<'a>>,
     pub link_changes: Vec<LinkChange>,
+    /// Positions in `all`, by the sender's part and its id for the message.
     by_id: HashMap<(usize, u64), usize>,
+    /// Positions in `all` of the messages that have left in a frame.
     by_frame: HashMap<Frame, usize>,
     /// The highest number that was received on each connection.
     received_up_to: HashMap<u64, u64>,
@@ -40,29 +42,35 @@ pub struct Messages<'a> {
 
 impl<'a> Messages<'a> {
     pub fn of(gathered: &'a Gathered) -> Messages<'a> {
-        let (mut messages, mut receives) = (Messages::default(), Vec::new());
+        let mut messages = Messages::default();
+        let mut receives = Vec::new();
         for (part, records) in gathered.parts.iter().map(|part| &part.records).enumerate() {
             for record in records {
                 let time = nanos(record.time);
                 match &record.event {
                     Some(Event::Step(step)) => {
                         messages.add_step(part, time, step);
-                        receives
-                            .extend(step.input.as_ref().and_then(|input| Some((input.frame?, part, time))));
+                        if let Some(frame) = step.input.as_ref().and_then(|input| input.frame) {
+                            receives.push((frame, part, time));
+                        }
                     }
                     Some(Event::Departure(departure)) => {
                         let Some(&position) = messages.by_id.get(&(part, departure.message)) else {
                             continue;
                         };
                         let message = &mut messages.all[position];
-                        (message.departure, message.frame) =
-                            (Some((time, departure.outcome())), departure.frame);
-                        messages.by_frame.extend(departure.frame.map(|frame| (frame, position)));
+                        message.departure = Some((time, departure.outcome()));
+                        message.frame = departure.frame;
+                        if let Some(frame) = departure.frame {
+                            messages.by_frame.insert(frame, position);
+                        }
                     }
                     _ => {}
                 }
             }
         }
+
+        // The sender's part may come after the receiver's, so all sends must be known first.
         for (frame, part, time) in receives {
             messages.received_up_to.insert(frame.connection, frame.number);
             if let Some(position) = messages.by_frame.get(&frame) {
@@ -95,15 +103,14 @@ impl<'a> Messages<'a> {
     /// Whether a message has arrived, even if that was not recorded: a connection loses no frame
     /// before one that it delivers.
     pub fn has_arrived(&self, message: &Message<'_>) -> bool {
-        let last = |frame: Frame| {
-            self.received_up_to.get(&frame.connection).is_some_and(|last| *last >= frame.number)
-        };
-        message.frame.is_some_and(last)
+        let Some(frame) = message.frame else { return false };
+        self.received_up_to.get(&frame.connection).is_some_and(|last| *last >= frame.number)
     }
 
     pub fn flights(&self) -> impl Iterator<Item = Flight> {
         self.all.iter().filter_map(|message| {
-            let ((left, _), (to, arrived)) = (message.departure?, message.arrival?);
+            let (left, _) = message.departure?;
+            let (to, arrived) = message.arrival?;
             Some(Flight { from: message.part, left, to, arrived })
         })
     }

@@ -115,19 +115,20 @@ pub async fn start(runs: Arc<Runs>, targets: Vec<Target>, options: Options) -> R
     let records_max = RECORDS_MAX / targets.len().max(1);
     let mut readers = JoinSet::new();
     for (member, target) in targets.into_iter().enumerate() {
-        readers.spawn(
-            Reader { member, target, options, records_left: records_max, reports: reports.clone() }.run(),
-        );
+        let reader = Reader { member, target, options, records_left: records_max, reports: reports.clone() };
+        readers.spawn(reader.run());
     }
+
+    let start_deadline = (reports.began + START_PATIENCE).into();
     while !gathered.has_heard_all()
-        && let Ok(Some((time, report))) =
-            timeout_at((reports.began + START_PATIENCE).into(), received.recv()).await
+        && let Ok(Some((time, report))) = timeout_at(start_deadline, received.recv()).await
     {
         gathered.add(time, report);
     }
     if gathered.parts.is_empty() {
         return Err(gathered.refusal());
     }
+
     let id = format!("{:012x}", synod_transport::random() >> 16);
     let publisher = Publisher { runs, id: id.clone() };
     let gathered = publisher.publish(gathered).await?;

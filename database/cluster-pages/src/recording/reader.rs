@@ -30,7 +30,8 @@ pub struct Reader {
 
 impl Reader {
     pub async fn run(mut self) {
-        let (member, mut parts) = (self.member, 0);
+        let member = self.member;
+        let mut parts = 0;
         while parts < PARTS_MAX && self.records_left > 0 && self.reports.began.elapsed() < self.options.length
         {
             let mut has_begun = false;
@@ -58,8 +59,9 @@ impl Reader {
             records: self.records_left as u32,
             values: self.options.values,
         };
-        let mut responses =
-            InspectClient::new(self.target.channel.clone()).record(request).await?.into_inner();
+        let mut client = InspectClient::new(self.target.channel.clone());
+        let mut responses = client.record(request).await?.into_inner();
+
         while let Some(response) = responses.message().await? {
             if response.member_id != self.target.id {
                 let found = response.member_id;
@@ -69,7 +71,8 @@ impl Reader {
             }
             self.records_left = self.records_left.saturating_sub(response.records.len());
             let is_last = response.end() != End::None;
-            let asked = (!std::mem::replace(has_begun, true)).then_some(asked);
+            let asked = if *has_begun { None } else { Some(asked) };
+            *has_begun = true;
             self.reports.send(Report::Records { member: self.member, asked, response });
             if is_last {
                 return Ok(());

@@ -21,15 +21,16 @@ pub fn title(aligned: &Aligned<'_>) -> String {
 }
 
 pub fn remarks(aligned: &Aligned<'_>) -> Vec<String> {
-    let (gathered, mut remarks) = (aligned.gathered, Vec::new());
+    let gathered = aligned.gathered;
+    let mut remarks = Vec::new();
     if gathered.parts.iter().any(|part| part.end == Some(PartEnd::Full)) {
         remarks.push(format!("Recorded {}: the members are busy.", in_words(aligned.horizon)));
     }
+
     for (position, member) in gathered.members.iter().enumerate() {
         let name = &member.name;
-        let Some(((first, _), (last, part))) =
-            gathered.parts_of(position).next().zip(gathered.parts_of(position).last())
-        else {
+        let parts: Vec<usize> = gathered.parts_of(position).map(|(number, _)| number).collect();
+        let (Some(&first), Some(&last)) = (parts.first(), parts.last()) else {
             let reason = member.refusal.as_ref().map_or("it does not answer", |error| &error.message);
             remarks
                 .push(format!("{name} is not recorded: {reason}. The fates of messages to it are unknown."));
@@ -41,11 +42,12 @@ pub fn remarks(aligned: &Aligned<'_>) -> Vec<String> {
                 in_words(aligned.clocks.offsets[first])
             ));
         }
-        if part.end.is_none() && aligned.known_until(last) < aligned.horizon {
+        if gathered.parts[last].end.is_none() && aligned.known_until(last) < aligned.horizon {
             remarks
                 .push(format!("{name} has sent no records since {}.", in_words(aligned.known_until(last))));
         }
     }
+
     if let Some(error) = aligned.clocks.error_of_exchanges.map(in_words) {
         remarks.push(format!("The clocks of members that exchange messages are aligned to within {error}."));
     } else if gathered.parts.len() > 1 {
@@ -75,17 +77,23 @@ pub fn notes(aligned: &Aligned<'_>, requests: &[Request<'_>]) -> Vec<(i64, Strin
         answered.sort_by_key(|(request, (time, _))| Reverse(time - request.time));
         answered.truncate(SLOWEST_NOTED);
     }
+
     let mut notes = aligned.gathered.notes.clone();
     notes.retain(|(time, _)| *time <= aligned.horizon);
-    notes.extend(answered.into_iter().map(|(request, (time, answer))| {
-        let (name, text) = (&aligned.gathered.members[request.member].name, &request.call.text);
-        let (took, result) = (in_words(time - request.time), &answer.text);
-        let note = match answer.kind.as_str() {
+    for (request, (time, answer)) in answered {
+        let name = &aligned.gathered.members[request.member].name;
+        let text = &request.call.text;
+        let took = in_words(time - request.time);
+        let result = &answer.text;
+        let mut note = match answer.kind.as_str() {
             "abandoned" => format!("The client gives up “{text}” at {name} after {took}"),
             _ => format!("{name} answers “{text}” after {took}: {result}"),
         };
-        (time, if are_many { format!("{note} (one of the slowest requests)") } else { note })
-    }));
+        if are_many {
+            note += " (one of the slowest requests)";
+        }
+        notes.push((time, note));
+    }
     notes.sort_by_key(|(time, _)| *time);
     notes
 }

@@ -27,7 +27,8 @@ const ROLES: [(&str, &str); 6] = [
 ];
 
 pub fn write(gathered: &Gathered) -> String {
-    let (aligned, mut requests) = (Aligned::of(gathered), Vec::new());
+    let aligned = Aligned::of(gathered);
+    let mut requests = Vec::new();
     let members = 0..gathered.members.len();
     let lanes: Vec<_> = members.clone().map(|member| aligned.lane(member, &mut requests)).collect();
     let mut lanes: Vec<&[(i64, Entry<'_>)]> = lanes.iter().map(Vec::as_slice).collect();
@@ -44,6 +45,7 @@ pub fn write(gathered: &Gathered) -> String {
         next_message: 0,
         has_reads: requests.iter().any(|request| matches!(request.call.kind.as_str(), "range" | "txn")),
     };
+
     writer.header();
     loop {
         let heads = members.clone().filter_map(|member| Some((member, lanes[member].first()?)));
@@ -69,8 +71,9 @@ struct Writer<'a> {
     time: i64,
     /// The state of each member, as far as it is written.
     states: Vec<Option<&'a State>>,
-    /// The written sends, by the position of their messages and of their requests.
+    /// The written sends, by the position of their messages.
     sent: Vec<Option<Sent>>,
+    /// The written sends of answers, by the position of their requests.
     answers: Vec<Option<Sent>>,
     next_message: usize,
     /// Whether a request of a client may be a read.
@@ -106,7 +109,8 @@ impl<'a> Writer<'a> {
             "roles": ROLES.iter().map(|(mark, name)| ((*mark).to_owned(), json!(name))).collect::<Map<_, _>>(),
         });
         // The field that identifies a line comes first.
-        let (header, declared) = (header.to_string(), picture_fields(Raft::PICTURES, Raft::SENTENCES));
+        let header = header.to_string();
+        let declared = picture_fields(Raft::PICTURES, Raft::SENTENCES);
         self.line(format_args!("{{\"synod_trace\":1,{}{declared}}}", &header[1..header.len() - 1]));
     }
 
@@ -131,7 +135,8 @@ impl<'a> Writer<'a> {
             Entry::Restart => {
                 self.world(time, "start", Some(node), "it starts again");
                 self.states[member] = None;
-                let (input, state) = (r#""k":"start""#.to_owned(), r#","role":"·""#.to_owned());
+                let input = r#""k":"start""#.to_owned();
+                let state = r#","role":"·""#.to_owned();
                 self.step(node, time, Line { input, state, weight: "plain", ..Line::default() });
             }
             Entry::BreaksOff => {
@@ -149,13 +154,17 @@ impl<'a> Writer<'a> {
         request: Option<usize>,
         answers: &[usize],
     ) {
-        let (aligned, member) = (self.aligned, self.aligned.gathered.parts[part].member);
+        let aligned = self.aligned;
+        let member = self.aligned.gathered.parts[part].member;
         let message = step.input.as_ref().and_then(|input| aligned.messages.received(input));
         let left = message.and_then(|message| aligned.left(&aligned.messages.all[message]));
-        let mut cause = message.and_then(|message| self.sent[message].as_mut()).map(|sent| {
+        let mut cause = None;
+        if let Some(message) = message
+            && let Some(sent) = &mut self.sent[message]
+        {
             sent.has_fate = true;
-            *sent
-        });
+            cause = Some(*sent);
+        }
         let input = match (request, &step.input) {
             (Some(request), _) => {
                 let (input, sent) = self.request(request);
@@ -165,10 +174,14 @@ impl<'a> Writer<'a> {
             (None, Some(input)) => self.input(input, cause),
             (None, None) => r#""k":"done","b":"the recording begins""#.to_owned(),
         };
-        let time = time.max(self.time + 1).max(left.filter(|_| cause.is_some()).unwrap_or(0));
+
+        // A receive is not written before the time at which its message left.
+        let earliest = if cause.is_some() { left.unwrap_or(0) } else { 0 };
+        let time = time.max(self.time + 1).max(earliest);
         let mut effects: Vec<String> =
             step.effects.iter().filter_map(|effect| self.effect(part, time, effect)).collect();
         effects.extend(answers.iter().map(|request| self.send_answer(*request, time)));
+
         let before = std::mem::replace(&mut self.states[member], step.state.as_ref());
         let is_routine = step.input.as_ref().is_some_and(|input| self.is_routine(input))
             && step.effects.iter().all(|effect| self.is_routine(effect));
@@ -199,7 +212,9 @@ impl<'a> Writer<'a> {
 
     fn input(&self, input: &Item, cause: Option<Sent>) -> String {
         let named = self.with_names(&input.text);
-        let (kind, text, peer) = (quoted(&input.kind), quoted(&named), self.node(input.peer));
+        let kind = quoted(&input.kind);
+        let text = quoted(&named);
+        let peer = self.node(input.peer);
         match (input.kind.as_str(), cause) {
             ("receive", Some(Sent { id, .. })) => format!(r#""k":{kind},"from":{peer},"m":{id},"b":{text}"#),
             ("receive", None) => format!(r#""k":{kind},"from":{peer},"b":{text}"#),
@@ -211,7 +226,9 @@ impl<'a> Writer<'a> {
 
     fn effect(&mut self, part: usize, time: i64, effect: &Item) -> Option<String> {
         let named = self.with_names(&effect.text);
-        let (kind, text, number) = (quoted(&effect.kind), quoted(&named), effect.number);
+        let kind = quoted(&effect.kind);
+        let text = quoted(&named);
+        let number = effect.number;
         Some(match effect.kind.as_str() {
             "send" => {
                 let position = self.aligned.messages.sent(part, effect);
@@ -220,8 +237,12 @@ impl<'a> Writer<'a> {
                 }
                 let (sent, mut line) = self.send(time, self.node(effect.peer), &effect.message_kind, &named);
                 self.sent[position] = Some(sent);
-                line.extend((number > 0).then(|| format!(r#","after":{number}"#)));
-                line.extend(self.is_routine(effect).then_some(r#","routine":true"#));
+                if number > 0 {
+                    line += &format!(r#","after":{number}"#);
+                }
+                if self.is_routine(effect) {
+                    line += r#","routine":true"#;
+                }
                 line
             }
             "write" => format!(r#""k":{kind},"ticket":{number},"b":{text}"#),
@@ -243,26 +264,37 @@ impl<'a> Writer<'a> {
         if before == Some(after) {
             return format!(r#","role":"{mark}""#);
         }
-        let entries = |state: &State| {
-            let leader =
-                if state.leader == 0 { "none".to_owned() } else { self.node(state.leader).to_string() };
-            let [term, commit, applied, durable] =
-                [state.term, state.commit, state.applied, state.durable].map(|number| number.to_string());
-            [state.role.clone(), term, leader, commit, applied, durable, state.log.clone()]
-        };
-        let (old, names) =
-            (before.map(entries), ["role", "term", "leader", "commit", "applied", "durable", "log"]);
-        let changed = entries(after).into_iter().enumerate().filter_map(|(position, value)| {
-            let is_new = old.as_ref().is_none_or(|old| old[position] != value);
-            is_new.then(|| format!(r#""{}":{}"#, names[position], quoted(&value)))
-        });
-        format!(r#","role":"{mark}","set":{{{}}}"#, changed.collect::<Vec<_>>().join(","))
+
+        let old = before.map(|before| self.entries(before));
+        let mut changed = Vec::new();
+        for (position, (name, value)) in self.entries(after).iter().enumerate() {
+            if old.as_ref().is_none_or(|old| old[position].1 != *value) {
+                changed.push(format!(r#""{name}":{}"#, quoted(value)));
+            }
+        }
+        format!(r#","role":"{mark}","set":{{{}}}"#, changed.join(","))
+    }
+
+    /// The names and values by which the trace shows a state.
+    fn entries(&self, state: &State) -> [(&'static str, String); 7] {
+        let leader = if state.leader == 0 { "none".to_owned() } else { self.node(state.leader).to_string() };
+        [
+            ("role", state.role.clone()),
+            ("term", state.term.to_string()),
+            ("leader", leader),
+            ("commit", state.commit.to_string()),
+            ("applied", state.applied.to_string()),
+            ("durable", state.durable.to_string()),
+            ("log", state.log.clone()),
+        ]
     }
 
     /// Writes the client's step of a request. Returns the input of the member's step.
     fn request(&mut self, position: usize) -> (String, Sent) {
         let Request { member, time, call, .. } = self.requests[position];
-        let (time, clients, text) = (time.max(self.time + 1), self.clients(), quoted(&call.text));
+        let time = time.max(self.time + 1);
+        let clients = self.clients();
+        let text = quoted(&call.text);
         let (sent, effect) = self.send(time, member + 1, &call.kind, &call.text);
         let input = format!(r#""k":"command","id":{position},"b":{text}"#);
         self.step(clients, time, Line { input, effects: vec![effect], weight: "command", ..Line::default() });
@@ -302,7 +334,9 @@ impl<'a> Writer<'a> {
 
     fn step(&mut self, node: usize, time: i64, line: Line) {
         self.time = time.max(self.time + 1);
-        let (Line { input, effects, state, weight }, number, time) = (line, self.steps, self.time);
+        let Line { input, effects, state, weight } = line;
+        let number = self.steps;
+        let time = self.time;
         let effects = if effects.is_empty() { String::new() } else { format!("{{{}}}", effects.join("},{")) };
         self.line(format_args!(
             r#"{{"e":{number},"t":{time},"n":{node},"in":{{{input}}},"out":[{effects}]{state},"weight":"{weight}"}}"#
@@ -316,21 +350,17 @@ impl<'a> Writer<'a> {
         self.fate(sent, self.time, left, format_args!(r#""delivered","e":{step}"#));
     }
 
-    fn fate(
-        &mut self,
-        Sent { id, time: sent, .. }: Sent,
-        time: i64,
-        left: Option<i64>,
-        fate: fmt::Arguments<'_>,
-    ) {
-        let time = time.max(sent);
-        let left = left.unwrap_or(sent).max(sent).min(time);
+    fn fate(&mut self, sent: Sent, time: i64, left: Option<i64>, fate: fmt::Arguments<'_>) {
+        let id = sent.id;
+        let time = time.max(sent.time);
+        let left = left.unwrap_or(sent.time).clamp(sent.time, time);
         self.line(format_args!(r#"{{"m":{id},"t":{time},"fate":{fate},"left":{left}}}"#));
     }
 
     fn world(&mut self, time: i64, kind: &str, node: Option<usize>, what: &str) {
         self.time = time.max(self.time).max(0);
-        let (time, node) = (self.time, node.map(|node| format!(r#","n":{node}"#)).unwrap_or_default());
+        let time = self.time;
+        let node = node.map(|node| format!(r#","n":{node}"#)).unwrap_or_default();
         self.line(format_args!(r#"{{"w":"{kind}","t":{time}{node},"what":{}}}"#, quoted(what)));
     }
 
@@ -346,11 +376,13 @@ impl<'a> Writer<'a> {
             };
             self.fate(sent, time.min(aligned.horizon), aligned.left(message), format_args!("{fate}"));
         }
+
         for remark in remarks::remarks(aligned) {
             self.line(format_args!(r#"{{"remark":{}}}"#, quoted(&remark)));
         }
         if aligned.gathered.is_final {
-            let (steps, time) = (self.steps, aligned.horizon.max(self.time).max(0));
+            let steps = self.steps;
+            let time = aligned.horizon.max(self.time).max(0);
             self.line(format_args!(r#"{{"end":{steps},"t":{time}}}"#));
         }
         self.out
