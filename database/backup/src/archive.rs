@@ -106,9 +106,12 @@ impl Archive {
 
     /// The path of a plain snapshot file. Unless the target has one, it is made in `scratch`.
     pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Unfetched> {
-        if let Some(directory) = self.target.directory().filter(|_| !file.is_encrypted()) {
+        if !file.is_encrypted()
+            && let Some(directory) = self.target.directory()
+        {
             return Ok(directory.join(&file.path));
         }
+
         let path = scratch.join("snapshot");
         let mut download = Download { archive: self, file, at: 0, part: Bytes::new() };
         let failed = |error: io::Error| {
@@ -116,12 +119,14 @@ impl Archive {
             Unfetched::Failed(Failure::usage(text))
         };
         let mut out = LocalFile::create(&path).map_err(failed)?;
+
         let copied = if file.is_encrypted() {
             self.identities.open(download).and_then(|mut plain| {
                 let mut out = io::BufWriter::new(out);
                 let bytes = io::copy(&mut plain, &mut out)?;
                 // A full disk must not look like a snapshot that is cut off.
-                out.flush().map(|()| bytes)
+                out.flush()?;
+                Ok(bytes)
             })
         } else {
             io::copy(&mut download, &mut out)
@@ -156,7 +161,7 @@ async fn fetch(target: Target, file: File, identities: Arc<Identities>) -> Resul
 fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<Frame>, Unread> {
     if file.is_encrypted() {
         let mut plain = Vec::new();
-        match identities.open(&bytes[..]).and_then(|mut it| it.read_to_end(&mut plain)) {
+        match identities.open(&bytes[..]).and_then(|mut reader| reader.read_to_end(&mut plain)) {
             Ok(_) => bytes = plain.into(),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(Unread::Damaged(format!("{error}, or else its header has changed")));
@@ -170,7 +175,9 @@ fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<
 struct Download<'a> {
     archive: &'a Archive,
     file: &'a File,
+    /// The offset of the next part to fetch.
     at: u64,
+    /// What is left of the last part.
     part: Bytes,
 }
 

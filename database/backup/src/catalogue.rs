@@ -24,6 +24,8 @@ use std::collections::BTreeMap;
 use synod_storage::mvcc::Revision;
 
 const ENCRYPTED: &str = ".age";
+/// A file with this number or a higher one in its name is ignored.
+const NUMBER_LIMIT: i64 = 1 << 62;
 /// Times that are further out of order show that a clock was wrong.
 pub const SKEW_MILLIS_MAX: u64 = 60_000;
 
@@ -50,7 +52,7 @@ pub struct File {
     /// Its path within the target.
     pub path: String,
     pub bytes: u64,
-    /// The same as `to` for a snapshot.
+    /// Where a piece begins. For a snapshot it equals `to`.
     pub from: Position,
     /// A snapshot's own index may be higher.
     pub to: Position,
@@ -129,9 +131,10 @@ pub struct Chain<'l> {
 pub fn lines(files: impl IntoIterator<Item = (String, u64)>) -> Vec<Line> {
     let mut lines = BTreeMap::new();
     for (path, bytes) in files {
-        let Some(((number, id), name)) = split(&path) else { continue };
+        let Some(LinePath { number, id, name }) = LinePath::parse(&path) else { continue };
         let name = name.to_owned();
-        lines.entry((number, id)).or_insert(Line { number, id, ..Line::default() }).add(&name, path, bytes);
+        let line = lines.entry((number, id)).or_insert(Line { number, id, ..Line::default() });
+        line.add(&name, path, bytes);
     }
     for line in lines.values_mut() {
         line.snapshots.sort_by_key(|file| (file.to, file.millis));
@@ -143,17 +146,30 @@ pub fn lines(files: impl IntoIterator<Item = (String, u64)>) -> Vec<Line> {
     lines.into_values().collect()
 }
 
-fn split(path: &str) -> Option<((u64, u64), &str)> {
-    let (folder, name) = path.strip_prefix("line-")?.split_once('/')?;
-    let (number, id) = folder.split_once('-')?;
-    Some(((number.parse::<u32>().ok()?.into(), u64::from_str_radix(id, 16).ok()?), name))
+/// The path of a file in the folder of a line.
+struct LinePath<'p> {
+    number: u64,
+    id: u64,
+    name: &'p str,
+}
+
+impl LinePath<'_> {
+    fn parse(path: &str) -> Option<LinePath<'_>> {
+        let (folder, name) = path.strip_prefix("line-")?.split_once('/')?;
+        let (number, id) = folder.split_once('-')?;
+        let number: u32 = number.parse().ok()?;
+        let id = u64::from_str_radix(id, 16).ok()?;
+        Some(LinePath { number: number.into(), id, name })
+    }
 }
 
 impl Line {
+    /// Adds a file by what its name says. A name that cannot be read adds nothing.
     fn add(&mut self, name: &str, path: String, bytes: u64) -> Option<()> {
         let (kind, numbers) = name.strip_suffix(ENCRYPTED).unwrap_or(name).split_once('-')?;
-        let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number < 1 << 62);
+        let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number < NUMBER_LIMIT);
         let numbers: Vec<i64> = numbers.split('-').map(number).collect::<Option<_>>()?;
+
         let at = |revision, index: i64| Position { revision, index: index.unsigned_abs() };
         let file = |from, to, millis: i64| File { path, bytes, from, to, millis: millis.unsigned_abs() };
         match (kind, &numbers[..]) {
@@ -424,6 +440,7 @@ impl Line {
             |file: &File| file.millis <= since && first_recent.is_none_or(|recent| file.to <= recent.to);
         let is_usable = |file: &File| is_old(file) && self.is_whole(file);
         let Some(count) = self.oldest_needed(is_usable) else { return Vec::new() };
+
         let snapshots = &self.snapshots[..count];
         let kept = &self.snapshots[count];
         let base = kept.to;
@@ -434,9 +451,10 @@ impl Line {
         // The last piece shows a writer where to continue.
         let pieces = &self.pieces[..self.pieces.len().saturating_sub(1)];
         let pieces = pieces.iter().filter(|file| base.covers(file.to) && !is_recent(file));
-        let hashes =
-            self.hashes.iter().filter(|it| it.revision < base.revision).map(|it| self.hash_path(*it));
-        let verified = self.verified.iter().rev().skip(1).map(|it| self.verified_path(*it));
+        let hashes = self.hashes.iter().filter(|hash| hash.revision < base.revision);
+        let hashes = hashes.map(|hash| self.hash_path(*hash));
+        let verified = self.verified.iter().rev().skip(1).map(|millis| self.verified_path(*millis));
+
         let files = snapshots.iter().chain(lacks).chain(notes).chain(pieces);
         files.map(|file| file.path.clone()).chain(hashes).chain(verified).collect()
     }
@@ -456,7 +474,8 @@ impl Line {
 impl Chain<'_> {
     /// Names the gap at its end, if there is one.
     pub fn gap(&self) -> Option<String> {
-        let (last, next) = (self.end.revision, self.beyond?);
+        let last = self.end.revision;
+        let next = self.beyond?;
         let lost = match next.from.revision - last {
             ..=0 => format!("changes of leases or users at revision {last} are"),
             1 => format!("revision {} is", last + 1),

@@ -51,20 +51,24 @@ pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
     let send = async |channel| client::backup(channel).frame(request.clone()).await;
     let late = |_| Failure::unreachable("the cluster has sent no changes for five minutes");
     let answer = tokio::time::timeout(FRAME_TIMEOUT, client.call_patiently(Repeat::Allowed, send));
-    decoded(answer.await.map_err(late)?.map_err(explained)?.frame)
+    let answer = answer.await.map_err(late)?;
+    let response = answer.map_err(explained)?;
+    decoded(response.frame)
 }
 
 /// The [`PRESENT`] of the member at this connection.
 pub async fn present(channel: Channel) -> Result<Frame, Failure> {
     let answer = client::backup(channel).frame(FrameRequest { wanted: PRESENT.to_bytes() }).await;
-    decoded(answer.map_err(|status| client::failure_of(&status))?.into_inner().frame)
+    let response = answer.map_err(|status| client::failure_of(&status))?;
+    decoded(response.into_inner().frame)
 }
 
 /// The records after a change, each with the age of its backup in seconds.
 pub async fn records(client: &Client, change: Option<RecordChange>) -> Result<Vec<(Record, f64)>, Failure> {
     let request = RecordsRequest { change: change.map(|it| it.to_bytes()).unwrap_or_default() };
     let answer = call!(client, Allowed, backup.records(request)).await.map_err(explained)?;
-    Ok(decoded::<Vec<Record>>(answer.records)?.into_iter().zip(answer.age_seconds).collect())
+    let records: Vec<Record> = decoded(answer.records)?;
+    Ok(records.into_iter().zip(answer.age_seconds).collect())
 }
 
 /// The last reports of the writers. A member of an earlier version has none.

@@ -97,7 +97,8 @@ fn list(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     } else {
         lines.iter().map(describe).collect()
     };
-    print(&text).map(|()| Exit::Fine)
+    print(&text)?;
+    Ok(Exit::Fine)
 }
 
 /// Leaves a note for the writer of each line that may have one.

@@ -16,16 +16,8 @@ pub const NO_KEY: &str = "it is encrypted: give --identity with a file that has 
 pub type Recipient = Box<dyn age::Recipient>;
 
 /// Reads the value of `--encrypt-to`. The error does not repeat it, since it may be a private key.
-#[expect(deprecated, reason = "most keys that users have are classic ones")]
 pub fn recipients(texts: &[String]) -> Result<Vec<Recipient>, Failure> {
-    let expected = "--encrypt-to: expected a public key that begins with age1, as `age-keygen` prints it";
-    let parse =
-        |text: &str| match (text.parse::<age::pq::Recipient>(), text.parse::<age::x25519::Recipient>()) {
-            (Ok(key), _) => Ok(Box::new(key) as Recipient),
-            (_, Ok(key)) => Ok(Box::new(key) as Recipient),
-            _ => Err(Failure::usage(expected)),
-        };
-    let all = texts.iter().map(|text| parse(text.trim())).collect::<Result<Vec<_>, _>>()?;
+    let all = texts.iter().map(|text| recipient(text.trim())).collect::<Result<Vec<_>, _>>()?;
     if !all.is_empty() && age::Encryptor::with_recipients(all.iter().map(AsRef::as_ref)).is_err() {
         return Err(Failure::usage(
             "--encrypt-to: expected only post-quantum keys (age1pq), or none of them",
@@ -34,17 +26,39 @@ pub fn recipients(texts: &[String]) -> Result<Vec<Recipient>, Failure> {
     Ok(all)
 }
 
+#[expect(deprecated, reason = "most keys that users have are classic ones")]
+fn recipient(text: &str) -> Result<Recipient, Failure> {
+    if let Ok(key) = text.parse::<age::pq::Recipient>() {
+        return Ok(Box::new(key));
+    }
+    if let Ok(key) = text.parse::<age::x25519::Recipient>() {
+        return Ok(Box::new(key));
+    }
+    Err(Failure::usage(
+        "--encrypt-to: expected a public key that begins with age1, as `age-keygen` prints it",
+    ))
+}
+
 /// A number for a set of public keys that fits into the name of a file; 0 for none.
 pub fn fingerprint(texts: &[String]) -> u64 {
     if texts.is_empty() {
         return 0;
     }
     let keys = BTreeSet::from_iter(texts.iter().map(|text| text.trim().to_lowercase()));
-    (xxh3_64(String::from_iter(keys).as_bytes()) >> 2).max(1)
+    let hash = xxh3_64(String::from_iter(keys).as_bytes());
+    // The numbers in names have 62 bits.
+    (hash >> 2).max(1)
 }
 
 #[derive(Clone, Default)]
 struct Buffer(Rc<RefCell<Vec<u8>>>);
+
+impl Buffer {
+    /// What was written since the last call.
+    fn take(&self) -> Vec<u8> {
+        self.0.take()
+    }
+}
 
 impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -57,31 +71,40 @@ impl Write for Buffer {
 }
 
 /// Encrypts one file, part by part. Without recipients it changes nothing.
-pub struct Sealer(Option<StreamWriter<Buffer>>, Buffer);
+pub struct Sealer {
+    /// `None` without recipients.
+    writer: Option<StreamWriter<Buffer>>,
+    /// The writer's output, which it shares with this field.
+    out: Buffer,
+}
 
 const IN_MEMORY: &str = "the keys are of one kind, and the output is in memory";
 
 impl Sealer {
     pub fn new(recipients: &[Recipient]) -> Sealer {
-        let begin = |out| {
-            let all = recipients.iter().map(AsRef::as_ref);
-            age::Encryptor::with_recipients(all).expect(IN_MEMORY).wrap_output(out).expect(IN_MEMORY)
-        };
         let out = Buffer::default();
-        Sealer((!recipients.is_empty()).then(|| begin(out.clone())), out)
+        if recipients.is_empty() {
+            return Sealer { writer: None, out };
+        }
+        let encryptor =
+            age::Encryptor::with_recipients(recipients.iter().map(AsRef::as_ref)).expect(IN_MEMORY);
+        let writer = encryptor.wrap_output(out.clone()).expect(IN_MEMORY);
+        Sealer { writer: Some(writer), out }
     }
 
     /// The next bytes of the file.
     pub fn add(&mut self, bytes: &[u8]) -> Vec<u8> {
-        let Some(writer) = &mut self.0 else { return bytes.to_vec() };
+        let Some(writer) = &mut self.writer else { return bytes.to_vec() };
         writer.write_all(bytes).expect(IN_MEMORY);
-        self.1.0.take()
+        self.out.take()
     }
 
     /// Its last bytes.
     pub fn finish(self) -> Vec<u8> {
-        self.0.map(|writer| writer.finish().expect(IN_MEMORY));
-        self.1.0.take()
+        if let Some(writer) = self.writer {
+            writer.finish().expect(IN_MEMORY);
+        }
+        self.out.take()
     }
 }
 
@@ -99,14 +122,16 @@ impl Identities {
                     path.display()
                 ))
             };
-            let bytes = input::read_file(path, "a private key", IDENTITY_BYTES_MAX).map_err(|it| bad(&it))?;
+            let bytes =
+                input::read_file(path, "a private key", IDENTITY_BYTES_MAX).map_err(|error| bad(&error))?;
             let text = String::from_utf8_lossy(&bytes);
             let lines = Vec::from_iter(text.trim_start_matches('\u{feff}').lines().map(str::trim)).join("\n");
-            let file = age::IdentityFile::from_buffer(lines.as_bytes()).map_err(|it| bad(&it))?;
-            match file.into_identities().map_err(|it| bad(&it))? {
-                keys if keys.is_empty() => return Err(bad(&"it has no key")),
-                keys => all.extend(keys),
+            let file = age::IdentityFile::from_buffer(lines.as_bytes()).map_err(|error| bad(&error))?;
+            let keys = file.into_identities().map_err(|error| bad(&error))?;
+            if keys.is_empty() {
+                return Err(bad(&"it has no key"));
             }
+            all.extend(keys);
         }
         Ok(Identities(all))
     }

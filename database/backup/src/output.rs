@@ -10,7 +10,9 @@ use synod_client::moment::{format_time, now_millis, period_words};
 /// Writes at once, because a question or long work may follow.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
-    Ok(out.write_all(text.as_bytes()).and_then(|()| out.flush())?)
+    out.write_all(text.as_bytes())?;
+    out.flush()?;
+    Ok(())
 }
 
 /// A time, and how long ago it was by this machine's clock.

@@ -26,14 +26,18 @@ pub fn describe(line: &Line) -> String {
         size(bytes_of(&line.snapshots)),
         size(bytes_of(&line.pieces)),
     );
+
     for (first, chain) in line.ranges() {
         // The times are rounded inwards, so that each can be given to a restore.
-        let [from, to] =
-            [first.millis.next_multiple_of(1_000).min(chain.millis), chain.millis].map(format_time);
+        let from = format_time(first.millis.next_multiple_of(1_000).min(chain.millis));
+        let to = format_time(chain.millis);
         let revisions = format!("revisions {} to {}", first.to.revision, chain.end.revision);
         text += &format!("  You can restore any moment from {from} to {to} ({revisions}).\n");
-        text.extend(chain.gap().map(|gap| format!("  Then there is a gap: {gap}.\n")));
+        if let Some(gap) = chain.gap() {
+            text += &format!("  Then there is a gap: {gap}.\n");
+        }
     }
+
     for list in line.snapshots.iter().filter_map(|snapshot| line.lacks_of(snapshot)) {
         let revision = list.to.revision;
         text += &format!("  The snapshot of revision {revision} lacks the damaged keys in {}.\n", list.path);

@@ -34,15 +34,24 @@ pub fn decode(path: &str, bytes: &[u8]) -> Result<Vec<Frame>, &'static str> {
     if checksum(path, content).as_ref() != found {
         return Err("its checksum does not fit its name and its content");
     }
+
     let compressed = content.strip_prefix(HEADER).ok_or("it has the format of a later version")?;
-    let fits = |(size, _): &([u8; 4], &[u8])| u32::from_le_bytes(*size) as usize <= RATIO_MAX * bytes.len();
-    let plain = compressed.split_first_chunk().map(|(size, rest)| (*size, rest)).filter(fits);
-    let plain = plain.and_then(|_| lz4_flex::block::decompress_size_prepended(compressed).ok());
-    let (mut plain, mut frames) = (Bytes::from(plain.ok_or("it cannot be decompressed")?), Vec::new());
+    let mut plain =
+        Bytes::from(decompress(compressed, RATIO_MAX * bytes.len()).ok_or("it cannot be decompressed")?);
+    let mut frames = Vec::new();
     while !plain.is_empty() {
         frames.push(Frame::decode(&mut plain).ok_or("it has an invalid frame")?);
     }
     Ok(frames)
+}
+
+/// `None` if the input is invalid, or claims a size above `bytes_max`.
+fn decompress(compressed: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
+    let size = u32::from_le_bytes(*compressed.first_chunk()?);
+    if size as usize > bytes_max {
+        return None;
+    }
+    lz4_flex::block::decompress_size_prepended(compressed).ok()
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     if !is_json {
         print(&preview(&lines, line))?;
     }
+
     if !arguments.dry_run {
         if !arguments.yes {
             confirm()?;
@@ -46,6 +47,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
         archive.runtime.block_on(archive.target.delete(line.paths(), proof))?;
         archive.target.remove_remains(line);
     }
+
     if is_json {
         let result = json!({ "line": line.number, "bytes": line.bytes(), "removed": !arguments.dry_run });
         print(&format!("{result}\n"))?;
@@ -88,16 +90,17 @@ fn check(lines: &[Line], number: u64, now: u64) -> Result<(&Line, Proof), Failur
             time_and_age(line.millis())
         )));
     }
+
     let complete = |other: &Line| {
         let rank = other.last_complete(|file| other.is_whole(file))?;
         Some(other.snapshots[rank].path.clone())
     };
-    let other_snapshot = lines.iter().filter(|other| other.id != line.id).find_map(complete).ok_or_else(|| {
-        Failure::refused(format!(
+    let Some(other_snapshot) = lines.iter().filter(|other| other.id != line.id).find_map(complete) else {
+        return Err(Failure::refused(format!(
             "no other line has a snapshot that is known to be complete and whole, so line {number} stays. \
              `synod backup verify` checks them. To end the whole backup, delete the target by hand"
-        ))
-    })?;
+        )));
+    };
     Ok((line, Proof::Dismissed { other_snapshot }))
 }
 

@@ -29,31 +29,38 @@ pub fn remove_at_signal(directory: &Path) {
     static LISTENER: OnceLock<()> = OnceLock::new();
     let newest = || NEWEST.lock().unwrap_or_else(PoisonError::into_inner);
     let end_at_signal = async move {
-        let (mut signals, mut hangups) =
-            (Signals::listen()?, heeds_hangups().then(|| signal(SignalKind::hangup()).ok()).flatten());
+        let mut signals = Signals::listen()?;
+        let mut hangups = if heeds_hangups() { signal(SignalKind::hangup()).ok() } else { None };
         tokio::select! {
             () = signals.next() => {}
             Some(_) = OptionFuture::from(hangups.as_mut().map(Signal::recv)) => {}
         }
-        newest().iter().for_each(|path| remove(path));
+        if let Some(path) = &*newest() {
+            remove(path);
+        }
         note!("Error: interrupted");
         std::process::exit(Exit::Bad.code().into())
     };
-    LISTENER.get_or_init(|| drop(std::thread::spawn(|| synod_ctl::block_on::<()>(end_at_signal))));
+    LISTENER.get_or_init(|| {
+        std::thread::spawn(|| synod_ctl::block_on::<()>(end_at_signal));
+    });
     *newest() = Some(directory.to_owned());
 }
 
 /// Under `nohup` the program ignores SIGHUP, which is the lowest bit, and must go on doing so.
 fn heeds_hangups() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored =
-        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     ignored.is_none_or(|signals| signals & 1 == 0)
 }
 
 /// Removes a directory, or tells the user to do that.
 pub fn remove(directory: &Path) {
-    if !(0..REMOVALS_MAX).any(|_| std::fs::remove_dir_all(directory).is_ok() || !directory.exists()) {
-        note!("{} has a copy of the keys and cannot be removed. Delete it.", directory.display());
+    for _ in 0..REMOVALS_MAX {
+        if std::fs::remove_dir_all(directory).is_ok() || !directory.exists() {
+            return;
+        }
     }
+    note!("{} has a copy of the keys and cannot be removed. Delete it.", directory.display());
 }

@@ -23,13 +23,15 @@ struct Backup {
 pub async fn run(client: &Client, forgotten: Option<&str>, is_json: bool) -> Result<Exit, Failure> {
     let mut records = cluster::records(client, None).await?;
     if let Some(name) = forgotten {
-        let Some((record, _)) = records.iter().find(|(it, _)| it.target == name.trim_end_matches('/')) else {
+        let target = name.trim_end_matches('/');
+        let Some((record, _)) = records.iter().find(|(record, _)| record.target == target) else {
             return Err(Failure::usage(format!(
                 "{name}: expected a target that `synod backup status` shows"
             )));
         };
         records = cluster::records(client, Some(RecordChange::Forget(record.line))).await?;
     }
+
     let inherited = records.extract_if(.., |(record, _)| record.is_inherited());
     let mut inherited = Vec::from_iter(inherited.map(|(record, _)| record.target));
     // A restored cluster may well have moved on to another target.
@@ -41,24 +43,28 @@ pub async fn run(client: &Client, forgotten: Option<&str>, is_json: bool) -> Res
         let writer = writers.iter().find(|writer| writer.line == record.line).cloned();
         Backup { record, age_seconds, writer }
     }));
-    let missing = |target: &String| {
-        format!(
-            "The cluster was restored from one with a backup in {}, and has none of its own. Start \
-             `synod backup run`, or end it with `synod backup forget`.\n",
-            printable(target)
-        )
+
+    let text = if is_json {
+        let backups = Vec::from_iter(backups.iter().map(Backup::json));
+        format!("{}\n", json!({ "backups": backups, "inherited": inherited }))
+    } else if !backups.is_empty() {
+        backups.iter().map(Backup::text).collect()
+    } else if !inherited.is_empty() {
+        inherited.iter().map(|target| describe_inherited(target)).collect()
+    } else {
+        "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned()
     };
-    print(&match backups.is_empty() {
-        _ if is_json => format!(
-            "{}\n",
-            json!({ "backups": Vec::from_iter(backups.iter().map(Backup::json)), "inherited": inherited })
-        ),
-        true if !inherited.is_empty() => inherited.iter().map(missing).collect(),
-        true => "The cluster has no continuous backup. `synod backup run` begins one.\n".to_owned(),
-        false => backups.iter().map(Backup::text).collect(),
-    })?;
+    print(&text)?;
     let is_fine = forgotten.is_some() || !backups.is_empty() && backups.iter().all(Backup::is_fine);
     Ok(if is_fine { Exit::Fine } else { Exit::Bad })
+}
+
+fn describe_inherited(target: &str) -> String {
+    format!(
+        "The cluster was restored from one with a backup in {}, and has none of its own. Start \
+         `synod backup run`, or end it with `synod backup forget`.\n",
+        printable(target)
+    )
 }
 
 impl Backup {
@@ -77,6 +83,7 @@ impl Backup {
             format!("{target} has been waiting for a snapshot for {age_seconds:.0} s.\n")
         };
         let Some(writer) = writer else { return text };
+
         let silence = words::time(writer.silence_seconds);
         text += &if is_silent(writer) {
             format!(

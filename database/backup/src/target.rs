@@ -21,7 +21,7 @@ pub struct Target {
     medium: Arc<Medium>,
     /// The URL, or the absolute path.
     pub name: String,
-    /// The same with its machine or server, so that a cluster can tell two targets apart.
+    /// The name with its machine or server, so that a cluster can tell two targets apart.
     pub place: String,
 }
 
@@ -71,19 +71,8 @@ impl Target {
     /// Makes no request yet. With `creates`, a missing directory is made.
     pub fn open(path: &Path, creates: bool) -> Result<Target, Failure> {
         let name = path.to_string_lossy();
-        let bad = |error: &dyn std::fmt::Display| Failure::usage(format!("{name}: {error}"));
         let Some((scheme, rest)) = name.split_once("://") else {
-            let directory = if creates { fs::create_dir_all(path) } else { Ok(()) };
-            let directory = directory.and_then(|()| fs::read_dir(path)).and_then(|_| path.canonicalize());
-            let directory =
-                directory.map_err(|it| bad(&format!("{it}; expected the directory of a backup")))?;
-            let store = LocalFileSystem::new_with_prefix(&directory).map_err(|error| bad(&error))?;
-            let store = Arc::new(store.with_fsync(true));
-            let device = fs::metadata(&directory).map_err(|error| bad(&error))?.dev();
-            let name = directory.display().to_string();
-            let place = format!("{}:{name}", rustix::system::uname().nodename().to_string_lossy());
-            let medium = Arc::new(Medium::Directory { path: directory, device, store });
-            return Ok(Target { medium, name, place });
+            return Target::open_directory(path, creates);
         };
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if scheme != "s3" || bucket.is_empty() || bucket.contains([':', '@']) {
@@ -91,10 +80,30 @@ impl Target {
                 "expected a directory or s3://BUCKET/PREFIX as the target. AWS_ENDPOINT_URL names another server",
             ));
         }
+
         let bucket = Box::new(Bucket::open(bucket, prefix)?);
         let name = name.trim_end_matches('/').to_owned();
         let place = bucket.server.as_ref().map_or_else(|| name.clone(), |server| format!("{server}:{name}"));
         let medium = Arc::new(Medium::Bucket { bucket, sends_checksums: AtomicBool::new(false) });
+        Ok(Target { medium, name, place })
+    }
+
+    fn open_directory(path: &Path, creates: bool) -> Result<Target, Failure> {
+        let bad = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", path.display()));
+        let no_directory =
+            |error: std::io::Error| bad(&format!("{error}; expected the directory of a backup"));
+        if creates {
+            fs::create_dir_all(path).map_err(no_directory)?;
+        }
+        fs::read_dir(path).map_err(no_directory)?;
+        let directory = path.canonicalize().map_err(no_directory)?;
+
+        let store = LocalFileSystem::new_with_prefix(&directory).map_err(|error| bad(&error))?;
+        let store = Arc::new(store.with_fsync(true));
+        let device = fs::metadata(&directory).map_err(|error| bad(&error))?.dev();
+        let name = directory.display().to_string();
+        let place = format!("{}:{name}", rustix::system::uname().nodename().to_string_lossy());
+        let medium = Arc::new(Medium::Directory { path: directory, device, store });
         Ok(Target { medium, name, place })
     }
 
@@ -170,7 +179,8 @@ impl Target {
         if file.parent().is_some_and(Path::exists) {
             return Ok(());
         }
-        if file.ancestors().find_map(|it| fs::metadata(it).ok()).is_none_or(|found| found.dev() == *device) {
+        let nearest = file.ancestors().find_map(|ancestor| fs::metadata(ancestor).ok());
+        if nearest.is_none_or(|found| found.dev() == *device) {
             return Ok(());
         }
         Err(Failure::unreachable(format!(
@@ -201,7 +211,7 @@ impl Target {
 
     /// Removes the unfinished files of killed writers from a directory, and folders that are empty.
     pub fn remove_remains(&self, line: &Line) {
-        let Some(folder) = self.directory().map(|it| it.join(line.folder())) else { return };
+        let Some(folder) = self.directory().map(|directory| directory.join(line.folder())) else { return };
         // A failure only costs space.
         for file in fs::read_dir(&folder).into_iter().flatten().flatten() {
             if file.file_name().to_string_lossy().contains('#') {

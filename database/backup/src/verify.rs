@@ -61,30 +61,17 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     let lines = arguments.selection.among(archive.lines()?)?;
     let current = newest(&lines);
     let chosen = if arguments.newest { current.clone() } else { Vec::from_iter(&lines) };
-    let skipped = |count: usize| if arguments.newest { count - 1 } else { 0 };
+
     let mut parts = Vec::new();
     let mut hashes = 0;
     let mut problems = 0;
     for line in chosen {
-        let before = (hashes, problems);
-        for (rank, snapshot) in line.snapshots.iter().enumerate().skip(skipped(line.snapshots.len())) {
-            let next = line.snapshots.get(rank + 1);
-            let mut finding = Finding::default();
-            match verify(&archive, line, (snapshot, next), &arguments.directory, &mut finding) {
-                Err(failure) if failure.exit == Exit::Bad => {
-                    // A piece whose key was not given may be sound.
-                    if !lacks_key(&failure) {
-                        finding.is_damaged |= finding.reached.is_none();
-                        finding.is_broken = finding.reached.is_some();
-                    }
-                    finding.problems.extend(failure.message);
-                }
-                // The loss of an earlier key must not keep the later files from being verified.
-                Err(failure) if lacks_key(&failure) && line.has_earlier_keys(snapshot) => {
-                    finding.problems.extend(failure.message);
-                }
-                result => result?,
-            }
+        let hashes_before = hashes;
+        let problems_before = problems;
+        let skipped = if arguments.newest { line.snapshots.len() - 1 } else { 0 };
+        for (rank, snapshot) in line.snapshots.iter().enumerate().skip(skipped) {
+            let finding =
+                examine(&archive, line, snapshot, line.snapshots.get(rank + 1), &arguments.directory)?;
             for note in finding.notes(snapshot).into_iter().filter(|note| !line.has_note(snapshot, *note)) {
                 leave_note(&archive, &line.note_path(note, snapshot.to, snapshot.millis));
             }
@@ -102,10 +89,11 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
                 "problems": finding.problems,
             }));
         }
-        if hashes > before.0 && problems == before.1 {
+        if hashes > hashes_before && problems == problems_before {
             leave_note(&archive, &line.verified_path(now_millis()));
         }
     }
+
     let last_millis = current.iter().map(|line| line.last_millis()).max().unwrap_or(0);
     let age = Duration::from_millis(now_millis().saturating_sub(last_millis));
     let exceeded = arguments.max_age.filter(|limit| age > *limit);
@@ -129,10 +117,42 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
+/// Verifies a snapshot, and the changes up to the `next`. Damage is a finding, and no failure.
+fn examine(
+    archive: &Archive,
+    line: &Line,
+    snapshot: &File,
+    next: Option<&File>,
+    directory: &Path,
+) -> Result<Finding, Failure> {
+    let mut finding = Finding::default();
+    match verify(archive, line, snapshot, next, directory, &mut finding) {
+        Ok(()) => {}
+        Err(failure) if failure.exit == Exit::Bad => {
+            // A piece whose key was not given may be sound.
+            if !lacks_key(&failure) {
+                if finding.reached.is_some() {
+                    finding.is_broken = true;
+                } else {
+                    finding.is_damaged = true;
+                }
+            }
+            finding.problems.extend(failure.message);
+        }
+        // The loss of an earlier key must not keep the later files from being verified.
+        Err(failure) if lacks_key(&failure) && line.has_earlier_keys(snapshot) => {
+            finding.problems.extend(failure.message);
+        }
+        Err(failure) => return Err(failure),
+    }
+    Ok(finding)
+}
+
 fn verify(
     archive: &Archive,
     line: &Line,
-    (snapshot, next): (&File, Option<&File>),
+    snapshot: &File,
+    next: Option<&File>,
     directory: &Path,
     finding: &mut Finding,
 ) -> Result<(), Failure> {
@@ -146,10 +166,12 @@ fn verify(
         let lacks = archive.lacks(list).join(", ");
         finding.problems.push(format!("{} is from a damaged member, and lacks {lacks}", snapshot.path));
     }
+
     let until = next.map_or(Revision::MAX, |next| next.to.revision).min(chain.end.revision);
     let what = format!("Unpacking revision {}", snapshot.to.revision);
     let scratch = scratch::create(directory, "synod-backup-")?;
     let mut founding = show_time(&what, || unpack(archive, snapshot, scratch.path()))?;
+
     let is_within = |hash: &&Hash| (snapshot.to.revision..=until).contains(&hash.revision);
     let mut hashes = VecDeque::from_iter(line.hashes.iter().filter(is_within));
     if line.lacks_of(snapshot).is_some() {
@@ -159,34 +181,13 @@ fn verify(
     let visit = &mut |store: &mut Repetition<'_, FjallKv>| {
         let (revision, _) = store.position();
         while let Some(expected) = hashes.pop_front_if(|hash| hash.revision <= revision) {
-            let failed = |error| Failure::internal(format!("cannot hash the restored keys: {error}"));
-            store.compact(expected.compacted).map_err(failed)?;
-            // The snapshot may be compacted further than the member was that has made the hash.
-            if store.view().compacted() == expected.compacted {
-                let found = store.view().hash_kv(expected.revision).map_err(failed)?.hash;
-                match fold_hash(found) {
-                    found if found == expected.hash => finding.equal.push(expected.revision),
-                    found => {
-                        finding.is_damaged = true;
-                        finding.problems.push(format!(
-                            "revision {} has the hash {found}, and the cluster had {}",
-                            expected.revision, expected.hash
-                        ));
-                    }
-                }
-            }
+            finding.compare(store, expected)?;
         }
         finding.reached = Some(revision);
         Ok(hashes.iter().map(|hash| hash.compacted).min().unwrap_or(Revision::MAX))
     };
-    repeat(
-        archive,
-        line,
-        snapshot,
-        &mut founding,
-        Course { goal: Goal::of_revision(until), is_strict: true, needs_history: true, visit },
-    )
-    .map(drop)
+    let course = Course { goal: Goal::of_revision(until), is_strict: true, needs_history: true, visit };
+    repeat(archive, line, snapshot, &mut founding, course).map(drop)
 }
 
 fn lacks_key(failure: &Failure) -> bool {
@@ -211,8 +212,34 @@ fn leave_note(archive: &Archive, path: &str) {
 }
 
 impl Finding {
+    /// Compacts the store as far as the cluster was, and compares its hash with the cluster's.
+    fn compare(&mut self, store: &mut Repetition<'_, FjallKv>, expected: &Hash) -> Result<(), Failure> {
+        let failed = |error| Failure::internal(format!("cannot hash the restored keys: {error}"));
+        store.compact(expected.compacted).map_err(failed)?;
+        // The snapshot may be compacted further than the member was that has made the hash.
+        if store.view().compacted() != expected.compacted {
+            return Ok(());
+        }
+
+        let found = store.view().hash_kv(expected.revision).map_err(failed)?;
+        let found = fold_hash(found.hash);
+        if found == expected.hash {
+            self.equal.push(expected.revision);
+        } else {
+            self.is_damaged = true;
+            self.problems.push(format!(
+                "revision {} has the hash {found}, and the cluster had {}",
+                expected.revision, expected.hash
+            ));
+        }
+        Ok(())
+    }
+
     fn notes(&self, snapshot: &File) -> Vec<Note> {
-        let mut notes = Vec::from_iter(self.is_broken.then_some(Note::Broken));
+        let mut notes = Vec::new();
+        if self.is_broken {
+            notes.push(Note::Broken);
+        }
         if self.is_damaged {
             notes.push(Note::Damaged);
         } else if self.reached.is_some() {
@@ -222,17 +249,21 @@ impl Finding {
     }
 
     fn describe(&self, line: &Line, snapshot: &File) -> String {
-        let (number, first) = (line.number, snapshot.to.revision);
-        let compared = self.equal.last().map_or_else(
-            || "No hash was equal".to_owned(),
-            |last| {
+        let number = line.number;
+        let first = snapshot.to.revision;
+        let compared = match self.equal.last() {
+            Some(last) => {
                 format!("The hash was equal {}, last at revision {last}", counted(self.equal.len(), "time"))
-            },
-        );
-        let restored = self
-            .reached
-            .map(|last| format!("Line {number}: restored revisions {first} to {last}. {compared}.\n"));
-        let problems = self.problems.iter().map(|problem| format!("Line {number}: {problem}.\n"));
-        restored.into_iter().chain(problems).collect()
+            }
+            None => "No hash was equal".to_owned(),
+        };
+        let mut text = String::new();
+        if let Some(last) = self.reached {
+            text += &format!("Line {number}: restored revisions {first} to {last}. {compared}.\n");
+        }
+        for problem in &self.problems {
+            text += &format!("Line {number}: {problem}.\n");
+        }
+        text
     }
 }

@@ -70,10 +70,12 @@ impl<P: Iterator<Item = Result<Vec<KeyValue>, Failure>>> Comparison<P> {
             let before = if order.is_le() { self.earlier.page.pop_front() } else { None };
             let after = if order.is_ge() { self.later.page.pop_front() } else { None };
             // Revisions do not count, so that an undo leaves no difference.
-            match (&before, &after) {
-                (Some(before), Some(after)) if before.value == after.value && before.lease == after.lease => {
-                }
-                _ => return Ok(Some(Difference { before, after })),
+            let is_equal = match (&before, &after) {
+                (Some(before), Some(after)) => before.value == after.value && before.lease == after.lease,
+                _ => false,
+            };
+            if !is_equal {
+                return Ok(Some(Difference { before, after }));
             }
         }
     }

@@ -101,6 +101,7 @@ fn compare_in_backup(
     let selection = Selection { line: Some(earlier.line()), ..selection.clone() };
     let mut later = Restore::plan(target, &selection, arguments.to)?;
     past::check_order(earlier.revision(), later.revision())?;
+
     // With the keys in files, only one snapshot is unpacked at a time.
     let read = |restore: &mut Restore| {
         restore.rehearse(directory, |store| Spool::write(directory, stored::pages(store, range, false)))
@@ -132,6 +133,7 @@ fn show(
             Kind::Deleted => deleted += 1,
         }
     }
+
     listing.finish(&json!({ "from_revision": span.from, "to_revision": span.to, "line": span.line }))?;
     let found = if listing.is_cut() {
         format!("more than {}. Raise --limit to see all that differ", counted(listing.count(), "key"))
@@ -157,8 +159,12 @@ impl Entry for Row<'_> {
         let Difference { before, after } = self.difference;
         let mut text = format!("{}  {}", self.difference.kind().word(), words::key(self.difference.key()));
         if self.has_values {
-            text.extend(before.as_ref().map(|version| version_line('-', version)));
-            text.extend(after.as_ref().map(|version| version_line('+', version)));
+            if let Some(version) = before {
+                text += &version_line('-', version);
+            }
+            if let Some(version) = after {
+                text += &version_line('+', version);
+            }
         }
         text
     }

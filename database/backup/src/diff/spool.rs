@@ -47,9 +47,7 @@ impl Iterator for Spool {
 
     fn next(&mut self) -> Option<Self::Item> {
         let length = self.lengths.next()?;
-        Some(
-            self.read(length)
-                .map_err(|error| Failure::internal(format!("cannot read a temporary file: {error}"))),
-        )
+        let failed = |error| Failure::internal(format!("cannot read a temporary file: {error}"));
+        Some(self.read(length).map_err(failed))
     }
 }

@@ -32,12 +32,11 @@ pub fn list(
     let archive = Archive::open(target, &selection.identity)?;
     let lines = selection.among(archive.lines()?)?;
     let line = choose(&lines, period.from.or(period.to))?;
-    if selection.identity.is_empty()
-        && line.pieces.first().is_some_and(File::is_encrypted)
-        && line.is_encrypted()
-    {
+    let is_all_encrypted = line.pieces.first().is_some_and(File::is_encrypted) && line.is_encrypted();
+    if selection.identity.is_empty() && is_all_encrypted {
         return Err(Failure::usage(format!("{}: {NO_KEY}", line.folder())));
     }
+
     let selection = Selection { line: Some(line.number), ..selection.clone() };
     let resolve = |moment| match moment {
         Moment::Revision(revision) => Ok(revision),
@@ -45,6 +44,7 @@ pub fn list(
     };
     let from = period.from.map(resolve).transpose()?;
     let to = period.to.map(resolve).transpose()?;
+
     // A time may have led to a revision that the first listing lacks.
     let line = listed_again(&archive, line)?;
     let files = line.pieces.iter().chain(&line.snapshots);
@@ -62,6 +62,7 @@ pub fn list(
             oldest - 1
         )));
     }
+
     let mut reader = Reader {
         archive: &archive,
         range,
@@ -72,16 +73,22 @@ pub fn list(
         report,
     };
     reader.run(line.clone())?;
-    let end = to.is_none().then(|| format!("The line ends at {}.", time_and_age(line.millis())));
-    let earlier =
-        lines.iter().rfind(|other| from.is_none() && other.number < line.number && !other.is_empty());
-    let earlier = earlier.map(|other| format!("Line {} has earlier changes; see --line.", other.number));
-    let remark = end.into_iter().chain(earlier).reduce(|first, second| format!("{first} {second}"));
+
+    let mut remarks = Vec::new();
+    if to.is_none() {
+        remarks.push(format!("The line ends at {}.", time_and_age(line.millis())));
+    }
+    if from.is_none()
+        && let Some(earlier) = lines.iter().rfind(|other| other.number < line.number && !other.is_empty())
+    {
+        remarks.push(format!("Line {} has earlier changes; see --line.", earlier.number));
+    }
+    let remark = (!remarks.is_empty()).then(|| remarks.join(" "));
     reader.report.finish(Scope { revisions: first..=last, line: Some(line.number), remark })
 }
 
 fn listed_again(archive: &Archive, line: &Line) -> Result<Line, Failure> {
-    let found = archive.lines()?.into_iter().find(|it| it.id == line.id);
+    let found = archive.lines()?.into_iter().find(|listed| listed.id == line.id);
     found.ok_or_else(|| Failure::refused(format!("{} has vanished", line.folder())))
 }
 
@@ -122,7 +129,9 @@ impl Reader<'_> {
                 if frame.until == frame.revision {
                     return;
                 }
-                frame.marks.iter().rev().for_each(|mark| self.marks.push_front(*mark));
+                for mark in frame.marks.iter().rev() {
+                    self.marks.push_front(*mark);
+                }
             }
         }
     }
@@ -174,6 +183,7 @@ impl Reader<'_> {
                     continue;
                 }
             };
+
             self.skip_to(frame.after.min(until))?;
             for KeyChange { kv, deleted, .. } in changes {
                 self.forget_marks_before(kv.mod_revision);

@@ -23,9 +23,11 @@ pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit
     };
     let last = past.revision(period.to).await?;
     check_order(from.unwrap_or(last), last)?;
+
     let times = Times::open(past.client).await?;
     // Many versions of etcd lose the deletions of the compacted revision itself.
-    let oldest = (past.oldest().await? + Revision::from(times.is_none())).max(FIRST_CHANGE);
+    let skipped = if times.is_none() { 1 } else { 0 };
+    let oldest = (past.oldest().await? + skipped).max(FIRST_CHANGE);
     let first = from.map_or(oldest, |from| period.first(from).max(FIRST_CHANGE));
     let is_compacted = oldest > FIRST_CHANGE;
     if first < oldest {
@@ -34,12 +36,14 @@ pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit
     if from.is_none() && period.to.is_some() && is_compacted && last < oldest {
         return Err(past.compacted(last, oldest).await);
     }
+
     let trusts_progress = times.is_some() || reports_progress_in_order(past.client).await;
     let place = Place { revision: first, events: 0 };
     let mut reader = Reader { past, times, trusts_progress, last, place, report };
     if first <= last {
         reader.run().await?;
     }
+
     let remark = "Earlier revisions are compacted; see --from-backup.";
     let remark = (from.is_none() && is_compacted).then(|| remark.to_owned());
     reader.report.finish(Scope { revisions: first..=last, line: None, remark })

@@ -24,7 +24,7 @@ pub struct Period {
 impl Period {
     /// The first revision to show, if `--from` has led to this one. A time is after its revision.
     pub fn first(self, from: Revision) -> Revision {
-        from + Revision::from(matches!(self.from, Some(Moment::Time(_))))
+        if matches!(self.from, Some(Moment::Time(_))) { from + 1 } else { from }
     }
 }
 
@@ -96,6 +96,7 @@ impl Report {
             "line": line,
             "gaps": self.gaps,
         }))?;
+
         let changes = counted(self.listing.count(), "change");
         let place = line.map_or("the cluster".to_owned(), |number| format!("line {number} of the backup"));
         let mut text = match self.next_revision {
@@ -109,7 +110,9 @@ impl Report {
         if !self.gaps.is_empty() {
             text += &format!(" The list has {}.", counted(self.gaps.len(), "gap"));
         }
-        text.extend(remark.map(|remark| format!(" {remark}")));
+        if let Some(remark) = remark {
+            text += &format!(" {remark}");
+        }
         note!("{text}");
         Ok(if self.gaps.is_empty() { Exit::Fine } else { Exit::Partial })
     }

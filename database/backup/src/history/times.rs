@@ -45,7 +45,8 @@ impl<'a> Times<'a> {
         }
         // This call also logs in again, and tries the other endpoints.
         let answer = call!(self.client, Allowed, backup.time(request)).await?;
-        self.channel = Some(self.client.connect(0).await?.1);
+        let (_, channel) = self.client.connect(0).await?;
+        self.channel = Some(channel);
         Ok(answer)
     }
 }

@@ -59,6 +59,7 @@ impl Watch {
         let mut request = tonic::Request::new(requests.map(|it| WatchRequest { request_union: Some(it) }));
         // A member that is cut off might never reach the last revision.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+
         let (_, channel) = client.connect(endpoint).await?;
         let mut stub = client::watch(channel).max_decoding_message_size(client.answer_bytes_max());
         let opened = client.within_command_timeout(stub.watch(request)).await?;
@@ -76,6 +77,7 @@ impl Watch {
             })?;
             let answer = answer.map_err(|status| client::failure_of(&status))?;
             let answer = answer.ok_or_else(|| Failure::unreachable("the server has ended the watch"))?;
+
             if answer.compact_revision > 0 {
                 return Ok(Answer::Compacted(answer.compact_revision));
             }

@@ -97,7 +97,8 @@ impl Past<'_> {
     ) -> Result<Vec<KeyValue>, Failure> {
         let page = match call!(self.client, Allowed, kv.range(request)).await {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
-                return Err(self.compacted(request.revision, self.oldest().await?).await);
+                let oldest = self.oldest().await?;
+                return Err(self.compacted(request.revision, oldest).await);
             }
             page => page?,
         };

@@ -23,9 +23,12 @@ pub fn pages(
         } else {
             view.range(&request).map(|found| RangePage { kvs: found.kvs, next: None })
         };
-        Some(page.map_err(|error| Failure::internal(error.to_string())).map(|page| {
-            next = page.next;
-            page.kvs
-        }))
+        match page {
+            Ok(page) => {
+                next = page.next;
+                Some(Ok(page.kvs))
+            }
+            Err(error) => Some(Err(Failure::internal(error.to_string()))),
+        }
     })
 }

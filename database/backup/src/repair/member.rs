@@ -175,6 +175,7 @@ impl Member {
         let request = RepairRequest { offer: offer.to_bytes() };
         let send = async |channel| unless_missing(client::scrub(channel).repair(request.clone()).await);
         let answer = block_on(self.client.call_patiently(Repeat::Allowed, send))?;
-        decoded(answer.ok_or_else(|| Failure::refused("expected a member of Synod 0.1.5 or later"))?.receipt)
+        let response = answer.ok_or_else(|| Failure::refused("expected a member of Synod 0.1.5 or later"))?;
+        decoded(response.receipt)
     }
 }

@@ -61,6 +61,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         None => Chosen::Standby(Client::with_endpoints(&context.client_options()?, &arguments.from_standby)?),
     };
     member.check(None)?;
+
     let mut repaired = Repaired::default();
     let mut damage = member.find_damage()?;
     if !damage.lost.is_empty() {
@@ -68,6 +69,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         let other_problems = repaired.other_problems.take().unwrap_or(damage.other_problems);
         damage = Damage { other_problems, ..member.damage()? };
     }
+
     let report = Report { repaired, damage };
     let text = if wants_json { report.json().to_string() } else { report.text() };
     print(&format!("{text}\n"))?;
@@ -108,6 +110,7 @@ fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore
     if restore.lacks().is_empty() {
         return Ok(restore);
     }
+
     let Some(complete) = restore.last_complete_revision() else {
         return Err(Failure::refused(
             "that backup has no usable snapshot with all keys; `synod backup list` shows what it has",

@@ -29,7 +29,8 @@ pub fn read<T>(
     let founding = show_time("Unpacking the snapshot", || snapshot_file::unpack(&path, directory.path()));
     let unusable = |error: String| Failure::refused(format!("the standby's snapshot is of no use: {error}"));
     let mut founding = founding.map_err(|error| unusable(error.to_string()))?;
-    work(&Repetition::begin(&mut founding).map_err(|error| unusable(error.to_string()))?.view())
+    let store = Repetition::begin(&mut founding).map_err(|error| unusable(error.to_string()))?;
+    work(&store.view())
 }
 
 async fn save(standby: &Client, path: &Path) -> Result<(), Failure> {

@@ -58,6 +58,7 @@ impl Restore {
                     continue;
                 }
             };
+
             let millis = match moment {
                 None => Some(line.chain(snapshot.to, snapshot.millis).millis),
                 Some(_) => goal.time.map(|time| time.millis),
@@ -102,7 +103,8 @@ impl Restore {
 
     /// The last revision before the moment that the backup has with all keys, if there is one.
     pub fn last_complete_revision(&self) -> Option<Revision> {
-        let complete = &self.line.snapshots[self.line.last_complete(|file| file.to <= self.snapshot.to)?];
+        let rank = self.line.last_complete(|file| file.to <= self.snapshot.to)?;
+        let complete = &self.line.snapshots[rank];
         Some(self.line.chain(complete.to, 0).end.revision)
     }
 
@@ -125,11 +127,15 @@ impl Restore {
                         }
                         return Ok(result);
                     }
-                    Err(failure) => self.damage(&path).ok_or(failure)?,
+                    Err(failure) => match self.damage(&path) {
+                        Some(damage) => damage,
+                        None => return Err(failure),
+                    },
                 },
                 Err(Unfetched::Damaged(failure) | Unfetched::Withheld(failure)) => failure,
                 Err(Unfetched::Failed(failure)) => return Err(failure),
             };
+
             unusable.push(failure);
             if !self.fall_back() {
                 let mut first = unusable.swap_remove(0);
@@ -208,12 +214,14 @@ impl Restore {
                     lacks.join(", ")
                 )));
             }
+
             let directory = tempfile::tempdir_in(scratch.path());
             let directory = directory.map_err(|error| Failure::internal(error.to_string()))?;
             let founding =
                 show_time("Unpacking the snapshot", || snapshot_file::unpack(path, directory.path()));
             let mut founding = founding.map_err(|error| Failure::internal(error.to_string()))?;
-            read(&restore.reach(&mut founding, true)?)
+            let store = restore.reach(&mut founding, true)?;
+            read(&store)
         })
     }
 }

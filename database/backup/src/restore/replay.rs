@@ -46,6 +46,7 @@ pub fn repeat<'f>(
     if revision != snapshot.to.revision {
         return Err(damaged_snapshot(snapshot, &format!("it has revision {revision}")));
     }
+
     if line.lacks_of(snapshot).is_some() {
         store.expect_lacking_keys();
     }
@@ -53,6 +54,7 @@ pub fn repeat<'f>(
     if !course.needs_history {
         store.expect_compaction(until);
     }
+
     let compacted_max = (course.visit)(&mut store)?;
     let reached_at = (revision == until).then_some(snapshot.millis);
     let mut cursor = Cursor { store, course, compacted_max, is_late: false, reached_at };
@@ -83,7 +85,7 @@ impl Cursor<'_, '_> {
                 if piece.from.revision > until {
                     break;
                 }
-                let revision = self.store.position().0;
+                let (revision, _) = self.store.position();
                 let damaged = |problem: String| {
                     let problem = Unread::Damaged(problem).describe(piece);
                     Failure::refused(format!("{problem}. Revision {revision} can be restored"))
@@ -106,6 +108,7 @@ impl Cursor<'_, '_> {
                     progress.show(&format!("Repeating changes: revision {} of {until}", at.revision));
                 }
             }
+
             if at.revision > until || at.covers(end) {
                 progress.clear();
                 return Ok(());
@@ -115,7 +118,8 @@ impl Cursor<'_, '_> {
                 let gap = chain.gap().unwrap_or_else(|| "its last pieces have vanished".to_owned());
                 return Err(Failure::refused(format!("{gap}. Revision {} can be restored", at.revision)));
             }
-            line = archive.lines()?.into_iter().find(|it| it.id == line.id).unwrap_or_default();
+            let lines = archive.lines()?;
+            line = lines.into_iter().find(|listed| listed.id == line.id).unwrap_or_default();
         }
     }
 
@@ -126,24 +130,29 @@ impl Cursor<'_, '_> {
         }
         // A frame of an earlier revision is early, whatever its member's clock says.
         if frame.revision >= until {
-            self.is_late |= time.is_some_and(|time| frame.millis > time.millis);
+            if time.is_some_and(|time| frame.millis > time.millis) {
+                self.is_late = true;
+            }
             // The frames of a writer that catches up are much later than their changes.
             let mark = frame.marks.iter().find(|mark| mark.revision >= until);
             self.reached_at.get_or_insert(mark.map_or(frame.millis, |mark| mark.millis));
         }
-        let mut add = || {
-            self.store.add_changes(frame, until)?;
-            if !self.is_late && frame.revision <= until {
-                self.store.add_state(frame)?;
-                self.store.compact(frame.compacted.min(self.compacted_max))?;
-            }
-            Ok(())
-        };
-        add().map_err(|error| match error {
+
+        self.apply(frame, until).map_err(|error| match error {
             StoreError::Snapshot(problem) => damaged(problem),
             error => Failure::internal(error.to_string()),
         })?;
         self.compacted_max = (self.course.visit)(&mut self.store)?;
+        Ok(())
+    }
+
+    /// Takes the changes up to `until`, and the leases and users if the frame is not past the goal.
+    fn apply(&mut self, frame: &Frame, until: Revision) -> Result<(), StoreError> {
+        self.store.add_changes(frame, until)?;
+        if !self.is_late && frame.revision <= until {
+            self.store.add_state(frame)?;
+            self.store.compact(frame.compacted.min(self.compacted_max))?;
+        }
         Ok(())
     }
 }

@@ -23,9 +23,13 @@ pub struct Selection {
 impl Selection {
     /// The selected lines that have a snapshot. There is at least one.
     pub(crate) fn among(&self, mut lines: Vec<Line>) -> Result<Vec<Line>, Failure> {
-        lines.retain(|line| !line.snapshots.is_empty() && self.line.is_none_or(|it| it == line.number));
-        let unknown = || Failure::usage("--line: expected a line that `synod backup list` shows");
-        if lines.is_empty() { Err(unknown()) } else { Ok(lines) }
+        lines.retain(|line| {
+            !line.snapshots.is_empty() && self.line.is_none_or(|number| number == line.number)
+        });
+        if lines.is_empty() {
+            return Err(Failure::usage("--line: expected a line that `synod backup list` shows"));
+        }
+        Ok(lines)
     }
 }
 

@@ -27,6 +27,7 @@ const STEP_MILLIS_MAX: u64 = 120_000;
 /// What the frames around a time say about it.
 #[derive(Default)]
 struct Evidence {
+    /// The time that is sought.
     millis: u64,
     /// The last mark at or before the time.
     early: Option<Mark>,
@@ -49,9 +50,10 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
     let all = crossings(&pieces, millis);
     let is_small = |rank: &usize| {
         let before = pieces[..*rank].last().copied().or(line.snapshots.first());
-        before
-            .zip(pieces.get(*rank))
-            .is_some_and(|(before, piece)| runs_through(archive, before, piece, millis))
+        match (before, pieces.get(*rank)) {
+            (Some(before), Some(piece)) => runs_through(archive, before, piece, millis),
+            _ => false,
+        }
     };
     let mut likely = Vec::from_iter(all.iter().copied().filter(|rank| all.len() == 1 || is_small(rank)));
     if likely.is_empty() {
@@ -59,11 +61,13 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
         let begins_later = all.len() > 1 && line.snapshots.first().is_none_or(|file| file.millis > millis);
         likely.extend(all.iter().filter(|rank| **rank > 0 || !begins_later));
     }
+
     let mut goals = Vec::new();
     for rank in &likely {
         goals.push(resolve_at(archive, line, &pieces, *rank, millis)?);
     }
     goals.dedup_by_key(|goal| goal.revision);
+
     let time = format_time(millis);
     let [goal] = goals[..] else {
         let revisions = listed(&Vec::from_iter(goals.iter().map(|goal| goal.revision.to_string())));
@@ -154,7 +158,11 @@ impl Evidence {
                     self.ceiling = Some(frame.after);
                     return Ok(());
                 }
-                has_passed |= frame.millis > self.millis && frame.millis - self.millis <= STEP_MILLIS_MAX;
+                let is_just_after =
+                    frame.millis > self.millis && frame.millis - self.millis <= STEP_MILLIS_MAX;
+                if is_just_after {
+                    has_passed = true;
+                }
                 self.read_clock(frame.millis);
                 self.see(frame);
                 for mark in &frame.marks {
@@ -235,7 +243,8 @@ impl Evidence {
         if self.early.is_some() || self.late.is_some() || frame.until == frame.after {
             return false;
         }
-        first_change.get_or_insert(frame.millis).abs_diff(frame.millis) > UNMARKED_MILLIS_MAX
+        let first_millis = *first_change.get_or_insert(frame.millis);
+        first_millis.abs_diff(frame.millis) > UNMARKED_MILLIS_MAX
     }
 
     /// Whether the marks agree that a snapshot has nothing from after the time.

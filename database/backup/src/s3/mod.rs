@@ -30,7 +30,7 @@ const PROFILE_VARIABLES: [&str; 2] = ["AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FIL
 
 pub struct Bucket {
     plain: AmazonS3,
-    /// The same with checksums of uploads. Object Lock needs them, and some servers refuse them.
+    /// It sends checksums with uploads. Object Lock needs them, and some servers refuse them.
     checked: AmazonS3,
     prefix: Path,
     /// The host and the port of a server other than Amazon's.
@@ -56,11 +56,13 @@ impl Bucket {
             // Every server can delete single objects.
             builder = builder.with_disable_bulk_delete(true);
         }
+
         let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
         let endpoint = keys.iter().find_map(|key| builder.get_config_value(key));
         let server = endpoint.as_ref().and_then(|url| url.trim_end_matches('/').rsplit(['/', '@']).next());
         let uses_tls = endpoint.as_ref().is_none_or(|url| !url.starts_with("http://"));
         let builder = builder.with_http_connector(Connector { authorities: authorities()?, uses_tls });
+
         let checked = builder.clone().with_checksum_algorithm(Checksum::SHA256);
         Ok(Bucket {
             plain: builder.build().map_err(unusable)?,
@@ -141,7 +143,8 @@ fn unusable(error: object_store::Error) -> Failure {
 /// An error with all causes that it does not name already, with advice, and without passwords.
 pub fn explain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
-    for cause in std::iter::successors(error.source(), |it| (*it).source()).map(ToString::to_string) {
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    for cause in causes.map(ToString::to_string) {
         if !text.contains(&cause) {
             text = format!("{text}: {cause}");
         }

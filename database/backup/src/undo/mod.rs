@@ -15,6 +15,7 @@ use synod_api::etcdserverpb::request_op::Request;
 use synod_api::etcdserverpb::response_op::Response;
 use synod_api::etcdserverpb::{
     Compare, DeleteRangeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    TxnResponse,
 };
 use synod_cli_support::progress::show_while;
 use synod_cli_support::{Exit, Failure};
@@ -42,6 +43,8 @@ change. The exit code is 2 if a key of that preview was not written.
 ";
 /// The most bytes of a prefix at one revision. All are kept in memory.
 const PREFIX_BYTES_MAX: usize = 1 << 30;
+/// What each key counts towards that limit, beyond its name and its value.
+const KEY_OVERHEAD_BYTES: usize = 200;
 /// The requests that are under way at once.
 const REQUESTS_MAX: usize = 32;
 
@@ -88,6 +91,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let prefix = Bytes::copy_from_slice(arguments.prefix.as_bytes());
     let past = Past { client: &client, range: &KeyRange::prefix(prefix.clone()) };
     let source = &arguments.source;
+
     let mut selection = source.selection.clone();
     let State { keys: then, revision } = match &source.from_backup {
         Some(target) => {
@@ -102,6 +106,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         return Err(Failure::usage("expected a moment in --until that is not before the one in --to"));
     }
     let State { keys: now, revision: previewed } = read_cluster(past, None, false)?;
+
     let (mut steps, first_deletion) = block_on(async {
         let rules = Rules {
             at_end: at_end.as_ref().map(|end| &end.keys),
@@ -110,26 +115,20 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             drops_leases: arguments.without_leases,
         };
         let steps = plan(&then, &now, &rules);
-        let first = steps.iter().find(|step| step.fate == Fate::ComesBack && source.from_backup.is_none());
-        let first_deletion = match first {
-            Some(step) => describe_deletion(&client, &step.key, revision, previewed).await,
-            None => None,
+        let first_deletion = match steps.iter().find(|step| step.fate == Fate::ComesBack) {
+            Some(step) if source.from_backup.is_none() => {
+                describe_deletion(&client, &step.key, revision, previewed).await
+            }
+            _ => None,
         };
         Ok((steps, first_deletion))
     })?;
     let count = steps.iter().filter(|step| step.fate.writes()).count();
     if !is_json {
-        let place = if source.from_backup.is_some() { "the backup" } else { "the cluster's history" };
-        let time = if let Moment::Time(millis) = arguments.to {
-            format!(" ({})", format_time(millis))
-        } else {
-            String::new()
-        };
-        print(&format!(
-            "As of revision {revision}{time}, from {place}:\n{}",
-            report::preview(&steps, first_deletion)
-        ))?;
+        let heading = heading(arguments, revision);
+        print(&format!("{heading}\n{}", report::preview(&steps, first_deletion)))?;
     }
+
     let last = Cell::new(0);
     let mut result = Ok(());
     if count > 0 && !arguments.dry_run {
@@ -138,17 +137,26 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         }
         result = block_on(write_all(&client, &mut steps, &last));
     }
+
     let reverse = (last.get() > 0).then(|| report::reverse(&prefix, previewed, last.get()));
     if is_json {
-        print(&format!(
-            "{}\n",
-            report::json(&steps, revision, reverse, result.is_ok() && !arguments.dry_run)
-        ))?;
+        let is_done = result.is_ok() && !arguments.dry_run;
+        print(&format!("{}\n", report::json(&steps, revision, reverse, is_done)))?;
     } else if !arguments.dry_run {
         print(&report::outcome(&steps, reverse, result.is_ok()))?;
     }
     result.map_err(|failure| failure.within("the undo is not complete; repeat it for the other keys"))?;
     Ok(if steps.iter().any(|step| step.fate.is_failure()) { Exit::Partial } else { Exit::Fine })
+}
+
+/// The first line of the preview.
+fn heading(arguments: &Arguments, revision: Revision) -> String {
+    let place = if arguments.source.from_backup.is_some() { "the backup" } else { "the cluster's history" };
+    let time = match arguments.to {
+        Moment::Time(millis) => format!(" ({})", format_time(millis)),
+        Moment::Revision(_) => String::new(),
+    };
+    format!("As of revision {revision}{time}, from {place}:")
 }
 
 /// Collects pages of keys up to the limit.
@@ -157,7 +165,7 @@ fn collect(pages: impl Iterator<Item = Result<Vec<KeyValue>, Failure>>) -> Resul
     let mut bytes = 0;
     for page in pages {
         let page = page?;
-        bytes += page.iter().map(|kv| kv.key.len() + kv.value.len() + 200).sum::<usize>();
+        bytes += page.iter().map(|kv| kv.key.len() + kv.value.len() + KEY_OVERHEAD_BYTES).sum::<usize>();
         if bytes > PREFIX_BYTES_MAX {
             return Err(Failure::usage("the prefix has more than 1 GiB: undo its parts one by one"));
         }
@@ -198,10 +206,10 @@ async fn ended_leases(client: &Client, keys: &Keys) -> Result<BTreeSet<i64>, Fai
     let (_, channel) = client.connect(0).await?;
     let ask = async |id| {
         let mut leases = client::lease(channel.clone());
-        let answer = client
-            .within_command_timeout(leases.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }));
-        let granted = answer.await?.map_err(|status| client::failure_of(&status))?.into_inner().granted_ttl;
-        Ok::<_, Failure>((granted <= 0).then_some(id))
+        let asking = leases.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false });
+        let answer = client.within_command_timeout(asking).await?;
+        let lease = answer.map_err(|status| client::failure_of(&status))?.into_inner();
+        Ok::<_, Failure>((lease.granted_ttl <= 0).then_some(id))
     };
     let ids = BTreeSet::from_iter(keys.values().map(|kv| kv.lease).filter(|id| *id != 0));
     let found: Vec<_> = stream::iter(ids).map(ask).buffered(REQUESTS_MAX).try_collect().await?;
@@ -217,8 +225,8 @@ async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut g
             count_only: true,
             ..Default::default()
         };
-        let count = call!(client, Allowed, kv.range(request)).await.ok()?.count;
-        if count > 0 {
+        let found = call!(client, Allowed, kv.range(request)).await.ok()?;
+        if found.count > 0 {
             present = request.revision;
         } else {
             gone = request.revision;
@@ -231,10 +239,12 @@ async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut g
 /// Gives each key a revision of its own, because Kubernetes resumes a watch by an object's
 /// revision. `last` gets the newest revision that was written.
 async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Result<(), Failure> {
-    let ((_, channel), done) = (client.connect(0).await?, Cell::new(0));
+    let (_, channel) = client.connect(0).await?;
+    let done = Cell::new(0);
     let total = steps.iter().filter(|step| step.fate.writes()).count();
     let write = async |step: &mut Step| {
-        let (request, mut kv) = (transaction(step), client::kv(channel.clone()));
+        let request = transaction(step);
+        let mut kv = client::kv(channel.clone());
         let answer = match client.within_command_timeout(kv.txn(request.clone())).await {
             Ok(Ok(answer)) => answer.into_inner(),
             // The lease has ended since the preview.
@@ -258,26 +268,33 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
                     .await?
             }
         };
-        let found = answer.responses.into_iter().find_map(|it| match it.response? {
-            Response::ResponseRange(range) => {
-                Some(range.kvs.into_iter().next().map(|kv| (kv.value, kv.lease)))
-            }
-            _ => None,
-        });
-        if answer.succeeded || found.as_ref() == Some(&step.version) {
-            last.update(|last| last.max(answer.header.unwrap_or_default().revision));
+        let revision = answer.header.unwrap_or_default().revision;
+        if answer.succeeded || has_found_version(answer, step) {
+            last.update(|last| last.max(revision));
         } else {
             step.fate = Fate::IsOvertaken;
         }
         done.update(|done| done + 1);
         Ok(())
     };
+
     let writes = stream::iter(steps.iter_mut().filter(|step| step.fate.writes())).map(write);
     show_while(
         || format!("{} of {total} keys", done.get()),
         writes.buffer_unordered(REQUESTS_MAX).try_collect(),
     )
     .await
+}
+
+/// Whether the read of a failed transaction has found the key as the step would have written it.
+fn has_found_version(answer: TxnResponse, step: &Step) -> bool {
+    for part in answer.responses {
+        if let Some(Response::ResponseRange(range)) = part.response {
+            let found = range.kvs.into_iter().next().map(|kv| (kv.value, kv.lease));
+            return found == step.version;
+        }
+    }
+    false
 }
 
 /// The server refuses a request in one way, and gRPC a much larger one in another.
@@ -301,6 +318,9 @@ fn transaction(Step { key, revision, version, .. }: &Step) -> TxnRequest {
         target_union: Some(TargetUnion::ModRevision(*revision)),
         ..Default::default()
     };
-    let [success, failure] = [write, read].map(|request| vec![RequestOp { request: Some(request) }]);
-    TxnRequest { compare: vec![compare], success, failure }
+    TxnRequest {
+        compare: vec![compare],
+        success: vec![RequestOp { request: Some(write) }],
+        failure: vec![RequestOp { request: Some(read) }],
+    }
 }

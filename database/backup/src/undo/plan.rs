@@ -58,33 +58,42 @@ pub struct Rules<'a> {
 
 /// The steps from the keys of `now` to those of `then`.
 pub fn plan(then: &Keys, now: &Keys, rules: &Rules<'_>) -> Vec<Step> {
-    let step = |key: &Bytes| {
-        let (old, new) = (then.get(key), now.get(key));
-        let revision = |found: Option<&KeyValue>| found.map_or(0, |it| it.mod_revision);
-        let has_lost_lease = old.is_some_and(|old| rules.ended_leases.contains(&old.lease));
-        let version = old.map(|old| (old.value.clone(), if has_lost_lease { 0 } else { old.lease }));
-        let is_as = |new: &KeyValue, old: &KeyValue| {
-            new.value == old.value && (new.lease == old.lease || has_lost_lease && new.lease == 0)
-        };
-        let fate = match (old, new) {
-            (Some(old), Some(new)) if is_as(new, old) => return None,
-            _ if old.into_iter().chain(new).any(is_of_lock) => Fate::IsOfLock,
-            _ if rules.at_end.is_some_and(|keys| revision(keys.get(key)) != revision(new)) => {
-                Fate::HasChangedSince
-            }
-            (old, Some(new))
-                if !rules.deletes_new && old.is_none_or(|it| it.create_revision != new.create_revision) =>
-            {
-                Fate::IsNew
-            }
-            (None, _) => Fate::IsDeleted,
-            _ if has_lost_lease && !rules.drops_leases => Fate::HasLostLease,
-            (_, None) => Fate::ComesBack,
-            _ => Fate::GetsEarlierValue,
-        };
-        Some(Step { key: key.clone(), fate, revision: revision(new), version })
+    let keys = BTreeSet::from_iter(then.keys().chain(now.keys()));
+    keys.into_iter().filter_map(|key| step(key, then.get(key), now.get(key), rules)).collect()
+}
+
+/// The step from a key's `new` version to its `old` one; `None` if it is as it was.
+fn step(key: &Bytes, old: Option<&KeyValue>, new: Option<&KeyValue>, rules: &Rules<'_>) -> Option<Step> {
+    let has_lost_lease = old.is_some_and(|old| rules.ended_leases.contains(&old.lease));
+    if let (Some(old), Some(new)) = (old, new) {
+        let has_its_lease = new.lease == old.lease || has_lost_lease && new.lease == 0;
+        if new.value == old.value && has_its_lease {
+            return None;
+        }
+    }
+
+    let revision = |found: Option<&KeyValue>| found.map_or(0, |found| found.mod_revision);
+    let has_changed_since = rules.at_end.is_some_and(|keys| revision(keys.get(key)) != revision(new));
+    let is_created_later =
+        new.is_some_and(|new| old.is_none_or(|old| old.create_revision != new.create_revision));
+    let fate = if old.is_some_and(is_of_lock) || new.is_some_and(is_of_lock) {
+        Fate::IsOfLock
+    } else if has_changed_since {
+        Fate::HasChangedSince
+    } else if is_created_later && !rules.deletes_new {
+        Fate::IsNew
+    } else if old.is_none() {
+        Fate::IsDeleted
+    } else if has_lost_lease && !rules.drops_leases {
+        Fate::HasLostLease
+    } else if new.is_none() {
+        Fate::ComesBack
+    } else {
+        Fate::GetsEarlierValue
     };
-    BTreeSet::from_iter(then.keys().chain(now.keys())).into_iter().filter_map(step).collect()
+
+    let version = old.map(|old| (old.value.clone(), if has_lost_lease { 0 } else { old.lease }));
+    Some(Step { key: key.clone(), fate, revision: revision(new), version })
 }
 
 /// The locks and elections of etcd's clients and servers name a key after its own lease.

@@ -9,73 +9,101 @@ use super::plan::{Fate, Step};
 /// The keys that are named for each fate. The JSON has all.
 const NAMED_MAX: usize = 10;
 
-/// Each fate with its name in JSON, and its words for one key and for several.
-const FATES: [(Fate, &str, &str, &str); 9] = [
-    (Fate::ComesBack, "comes_back", "comes back", "come back"),
-    (Fate::GetsEarlierValue, "gets_earlier_value", "gets its earlier value", "get their earlier values"),
-    (Fate::IsDeleted, "deleted", "is deleted", "are deleted"),
-    (
-        Fate::IsNew,
-        "created_later",
-        "is left alone, since it was created later (see --delete-new)",
-        "are left alone, since they were created later (see --delete-new)",
-    ),
-    (
-        Fate::HasChangedSince,
-        "changed_since",
-        "is left alone, since it has changed after --until",
-        "are left alone, since they have changed after --until",
-    ),
-    (
-        Fate::HasLostLease,
-        "lease_ended",
-        "is left alone, since its lease has ended (see --without-leases)",
-        "are left alone, since their leases have ended (see --without-leases)",
-    ),
-    (
-        Fate::IsOfLock,
-        "lock",
-        "is left alone, since it belongs to a lock or an election",
-        "are left alone, since they belong to locks or elections",
-    ),
-    (
-        Fate::IsTooLarge,
-        "too_large",
-        "was left alone, since its value is too large for the cluster's --max-request-bytes",
-        "were left alone, since their values are too large for the cluster's --max-request-bytes",
-    ),
-    (
-        Fate::IsOvertaken,
-        "changed_since_preview",
-        "was left alone, since it has changed after the preview",
-        "were left alone, since they have changed after the preview",
-    ),
+/// How a fate is reported.
+struct Wording {
+    fate: Fate,
+    json_name: &'static str,
+    /// The rest of a sentence about one key, and of one about several.
+    one: &'static str,
+    many: &'static str,
+}
+
+/// In the order of the preview's paragraphs.
+const FATES: [Wording; 9] = [
+    Wording { fate: Fate::ComesBack, json_name: "comes_back", one: "comes back", many: "come back" },
+    Wording {
+        fate: Fate::GetsEarlierValue,
+        json_name: "gets_earlier_value",
+        one: "gets its earlier value",
+        many: "get their earlier values",
+    },
+    Wording { fate: Fate::IsDeleted, json_name: "deleted", one: "is deleted", many: "are deleted" },
+    Wording {
+        fate: Fate::IsNew,
+        json_name: "created_later",
+        one: "is left alone, since it was created later (see --delete-new)",
+        many: "are left alone, since they were created later (see --delete-new)",
+    },
+    Wording {
+        fate: Fate::HasChangedSince,
+        json_name: "changed_since",
+        one: "is left alone, since it has changed after --until",
+        many: "are left alone, since they have changed after --until",
+    },
+    Wording {
+        fate: Fate::HasLostLease,
+        json_name: "lease_ended",
+        one: "is left alone, since its lease has ended (see --without-leases)",
+        many: "are left alone, since their leases have ended (see --without-leases)",
+    },
+    Wording {
+        fate: Fate::IsOfLock,
+        json_name: "lock",
+        one: "is left alone, since it belongs to a lock or an election",
+        many: "are left alone, since they belong to locks or elections",
+    },
+    Wording {
+        fate: Fate::IsTooLarge,
+        json_name: "too_large",
+        one: "was left alone, since its value is too large for the cluster's --max-request-bytes",
+        many: "were left alone, since their values are too large for the cluster's --max-request-bytes",
+    },
+    Wording {
+        fate: Fate::IsOvertaken,
+        json_name: "changed_since_preview",
+        one: "was left alone, since it has changed after the preview",
+        many: "were left alone, since they have changed after the preview",
+    },
 ];
 
 /// A paragraph about the keys with a fate, if there are any.
-fn paragraph(steps: &[Step], (fate, _, one, many): (Fate, &str, &str, &str)) -> String {
+fn paragraph(steps: &[Step], Wording { fate, one, many, .. }: Wording) -> String {
     let keys = Vec::from_iter(steps.iter().filter(|step| step.fate == fate));
+    if keys.is_empty() {
+        return String::new();
+    }
     let mut text = format!("  {} {}:\n", counted(keys.len(), "key"), verb(keys.len(), one, many));
     text.extend(keys.iter().take(NAMED_MAX).map(|step| format!("    {}\n", words::key(&step.key))));
     if keys.len() > NAMED_MAX {
         text += &format!("    and {} more, which -w json lists\n", keys.len() - NAMED_MAX);
     }
-    if keys.is_empty() { String::new() } else { text }
+    text
 }
 
 pub fn preview(steps: &[Step], first_deletion: Option<String>) -> String {
-    let [back, others @ ..] = FATES.map(|fate| paragraph(steps, fate));
-    let deletion = first_deletion.map(|text| format!("    {text}\n")).unwrap_or_default();
-    let has_writes = steps.iter().any(|step| step.fate.writes());
-    back + &deletion + &others.concat() + if has_writes { "" } else { "There is nothing to change.\n" }
+    let [mut text, others @ ..] = FATES.map(|wording| paragraph(steps, wording));
+    // The first paragraph is about the keys that come back.
+    if let Some(deletion) = first_deletion {
+        text += &format!("    {deletion}\n");
+    }
+    text.extend(others);
+    if !steps.iter().any(|step| step.fate.writes()) {
+        text += "There is nothing to change.\n";
+    }
+    text
 }
 
 pub fn outcome(steps: &[Step], reverse: Option<String>, is_complete: bool) -> String {
-    let failed = FATES.into_iter().filter(|(fate, ..)| fate.is_failure());
-    let mut text = String::from_iter(failed.map(|fate| paragraph(steps, fate)));
+    let failed = FATES.into_iter().filter(|wording| wording.fate.is_failure());
+    let mut text = String::from_iter(failed.map(|wording| paragraph(steps, wording)));
     let count = steps.iter().filter(|step| step.fate.writes()).count();
-    text.extend((is_complete && count > 0).then(|| format!("Changed {}.\n", counted(count, "key"))));
-    text + &reverse.map(|command| format!("To undo this: {command}\n")).unwrap_or_default()
+    if is_complete && count > 0 {
+        text += &format!("Changed {}.\n", counted(count, "key"));
+    }
+    if let Some(command) = reverse {
+        text += &format!("To undo this: {command}\n");
+    }
+    text
 }
 
 /// The command that undoes the changes after the revision `before`, and up to `last`.
@@ -89,7 +117,10 @@ pub fn reverse(prefix: &[u8], before: i64, last: i64) -> String {
 }
 
 pub fn json(steps: &[Step], revision: i64, reverse: Option<String>, is_done: bool) -> Value {
-    let keys = |fate| Value::from_iter(steps.iter().filter(|it| it.fate == fate).map(|it| escape(&it.key)));
-    let keys = Value::from_iter(FATES.map(|(fate, name, ..)| (name, keys(fate))));
+    let keys_with = |fate| {
+        let steps = steps.iter().filter(|step| step.fate == fate);
+        Value::from_iter(steps.map(|step| escape(&step.key)))
+    };
+    let keys = Value::from_iter(FATES.map(|wording| (wording.json_name, keys_with(wording.fate))));
     json!({ "revision": revision, "keys": keys, "done": is_done, "undo_command": reverse })
 }

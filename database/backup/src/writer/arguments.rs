@@ -55,8 +55,11 @@ fn keep(text: &str) -> Result<Keep, String> {
 
 fn period(text: &str) -> Result<Duration, String> {
     let limits = Duration::from_millis(10)..=Duration::from_secs(100 * 365 * 86_400);
-    let within = |period| limits.contains(&period).then_some(period);
-    within(parse_period(text)?).ok_or_else(|| "expected at least 10ms, and at most 100 years".to_owned())
+    let period = parse_period(text)?;
+    if !limits.contains(&period) {
+        return Err("expected at least 10ms, and at most 100 years".to_owned());
+    }
+    Ok(period)
 }
 
 impl Arguments {

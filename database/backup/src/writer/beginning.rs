@@ -33,6 +33,34 @@ impl<'a> Origin<'a> {
         });
         Origin { known, own }
     }
+
+    /// Logs whether the line goes on, or why a new one with this `number` begins. `had_files` says
+    /// that the cluster has a record of files in the target.
+    fn log_beginning(
+        &self,
+        target: &str,
+        number: u64,
+        position: Option<Position>,
+        keep: Duration,
+        had_files: bool,
+    ) {
+        let kept = period_words(keep);
+        if self.own.is_some() {
+            let revision = position.map(|position| position.revision);
+            tracing::info!(revision, "continuing the backup, which keeps {kept}");
+        } else if self.known.is_some() {
+            tracing::warn!(
+                "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
+                 earlier ones stay until you remove them with `synod backup remove`"
+            );
+        } else if had_files {
+            tracing::warn!(
+                "the backup has vanished from {target}, so a new one begins. Is its disk mounted?"
+            );
+        } else {
+            tracing::info!("beginning a backup in {target}, which keeps {kept}");
+        }
+    }
 }
 
 impl<'a> Writer<'a> {
@@ -44,10 +72,11 @@ impl<'a> Writer<'a> {
         let Job { arguments, client, target, .. } = job;
         // A writer that still runs reports before it stores, so the records must be read last.
         let lines = target.settled_lines().await?;
-        let records = Vec::from_iter(cluster::records(client, None).await?.into_iter().map(|(it, _)| it));
+        let records = cluster::records(client, None).await?;
+        let records = Vec::from_iter(records.into_iter().map(|(record, _age)| record));
         let index = cluster::frame(client, &cluster::PRESENT).await?.index;
         let origin = Origin::find(&lines, &records, index);
-        let replaced = records.iter().find(|it| it.target == target.place && !it.is_inherited());
+        let replaced = records.iter().find(|record| record.target == target.place && !record.is_inherited());
         if origin.known.is_none() && !(arguments.new_line && is_first) {
             check_unknown(&target.name, &lines, replaced, is_first)?;
         }
@@ -56,10 +85,14 @@ impl<'a> Writer<'a> {
 
         let number = lines.last().map_or(1, |last| last.number + 1);
         let fresh = Line { number, id: synod_transport::random(), ..Line::default() };
-        let line = origin.known.filter(|_| origin.own.is_some()).unwrap_or(&fresh);
+        let line = match origin {
+            Origin { known: Some(line), own: Some(_) } => line,
+            _ => &fresh,
+        };
         let base = line.base(keys);
         // If the target was emptied while the cluster was idle, the line has only a snapshot.
-        let position = line.pieces.iter().map(|it| it.to).max().or(base.map(|it| it.to));
+        let position = line.pieces.iter().map(|piece| piece.to).max().or(base.map(|base| base.to));
+
         let (clock, now) = read_clock(job).await?;
         let record = Record {
             line: line.id,
@@ -71,10 +104,14 @@ impl<'a> Writer<'a> {
         let wanted = Settings {
             keep_millis: keep.as_millis() as u64,
             keys,
-            began_millis: Some(line.began_millis()).filter(|millis| *millis > 0).unwrap_or(now),
+            began_millis: match line.began_millis() {
+                0 => now,
+                known => known,
+            },
             is_shared: is_shared(line, &lines, arguments.new_line),
             ..line.settings().unwrap_or_default()
         };
+
         let settings;
         if origin.own.is_some() {
             register(job, &record).await?;
@@ -90,36 +127,18 @@ impl<'a> Writer<'a> {
             }
         }
         target.remove_remains(line);
-        let kept = period_words(keep);
-        match origin {
-            Origin { own: Some(_), .. } => {
-                tracing::info!(
-                    revision = position.map(|it| it.revision),
-                    "continuing the backup, which keeps {kept}"
-                );
-            }
-            Origin { known: Some(_), .. } => tracing::warn!(
-                "the cluster was restored or has lost revisions, so line {number} of its history begins. The \
-                 earlier ones stay until you remove them with `synod backup remove`"
-            ),
-            _ if replaced.is_some_and(has_files) => {
-                tracing::warn!(
-                    "the backup has vanished from {}, so a new one begins. Is its disk mounted?",
-                    target.name
-                );
-            }
-            _ => tracing::info!("beginning a backup in {}, which keeps {kept}", target.name),
-        }
-        let later = line.pieces.iter().filter(|it| base.is_none_or(|base| !base.to.covers(it.to)));
+        origin.log_beginning(&target.name, number, position, keep, replaced.is_some_and(has_files));
+
+        let later = line.pieces.iter().filter(|piece| base.is_none_or(|base| !base.to.covers(piece.to)));
         let writer = Writer {
             job,
             line: Line { number: line.number, id: line.id, ..Line::default() },
             settings,
             clock: RefCell::new(clock),
             record: RefCell::new(record),
-            unbroken_since: Cell::new(base.map(|it| it.to).or(position)),
+            unbroken_since: Cell::new(base.map(|base| base.to).or(position)),
             base: Cell::new(base.map(|file| Base::found(line, file, now, arguments.snapshot_every))),
-            later_bytes: Cell::new(later.map(|it| it.bytes).sum()),
+            later_bytes: Cell::new(later.map(|piece| piece.bytes).sum()),
             failed_snapshots: Cell::new(0),
             failed_checks: Cell::new(0),
             brake: RefCell::default(),
@@ -158,7 +177,7 @@ fn check_unknown(
     is_first: bool,
 ) -> Result<(), Failure> {
     // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
-    let is_begun = replaced.is_some_and(|it| !has_files(it));
+    let is_begun = replaced.is_some_and(|record| !has_files(record));
     let is_unused = lines.iter().all(Line::is_empty);
     if !is_begun && !is_unused {
         return Err(Failure::usage(format!(
@@ -192,7 +211,7 @@ async fn read_clock(job: Job<'_>) -> Result<(LeaderClock, u64), Failure> {
 
 async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
     let records = cluster::records(job.client, Some(RecordChange::Begin(record.clone()))).await?;
-    if records.iter().any(|(it, _)| it.line == record.line) {
+    if records.iter().any(|(stored, _age)| stored.line == record.line) {
         return Ok(());
     }
     Err(Failure::usage(format!(

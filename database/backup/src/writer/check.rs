@@ -31,8 +31,9 @@ impl Writer<'_> {
             let checked = self.check(expected).await;
             expected = saved;
             self.failed_checks.update(|count| if checked.is_ok() { 0 } else { count + 1 });
+
             if let Ok(lines) = &checked {
-                metrics.observe(lines.iter().find(|line| line.id == self.line.id));
+                metrics.observe(self.own_line(lines));
                 self.verified_millis.set(metrics.verified_millis);
                 for other in lines.iter().filter(|line| line.id != self.line.id) {
                     if neighbours.has_begun_to_grow(other)
@@ -42,6 +43,7 @@ impl Writer<'_> {
                     }
                 }
             }
+
             metrics.is_restorable = self.is_sound();
             metrics.failures = self.job.errors.borrow().failed_attempts;
             let published =
@@ -58,14 +60,18 @@ impl Writer<'_> {
     /// Asks for a new snapshot if a restore of the last moment would fail. Returns the listing.
     async fn check(&self, saved: Revision) -> Result<Vec<Line>, Failure> {
         let target = self.job.target;
-        let base = self.base.get().filter(|base| self.has_snapshot() && base.listed_by <= Instant::now());
-        let defect_in = |lines: &[Line]| defect(lines.iter().find(|it| it.id == self.line.id), base?, saved);
+        let base = self.connected_base().filter(|base| base.listed_by <= Instant::now());
+        let defect_in = |lines: &[Line]| base.and_then(|base| defect(self.own_line(lines), base, saved));
         let mut lines = target.lines().await?;
         if defect_in(&lines).is_some() {
             lines = target.settled_lines().await?;
         }
-        let own = lines.iter().find(|line| line.id == self.line.id);
-        if let Some(base) = base.filter(|base| self.base.get() == Some(*base)) {
+
+        let own = self.own_line(&lines);
+        // A new snapshot may have been saved during the listing.
+        if let Some(base) = base
+            && self.base.get() == Some(base)
+        {
             if let Some(defect) = defect_in(&lines) {
                 let pause = self.brake.borrow_mut().count_loss(Instant::now(), self.check_every());
                 let text = format!("the backup cannot be restored, so a new snapshot follows: {defect}");
@@ -80,10 +86,15 @@ impl Writer<'_> {
                 self.base.set(Some(Base { due_at: Instant::now(), ..base }));
             }
         }
+
         if own.and_then(Line::settings) != Some(self.settings) {
             target.put(&self.line.settings_path(self.settings), Vec::new()).await?;
         }
         Ok(lines)
+    }
+
+    fn own_line<'l>(&self, lines: &'l [Line]) -> Option<&'l Line> {
+        lines.iter().find(|line| line.id == self.line.id)
     }
 
     /// Of two clusters that write to one target, the later one leaves. It is probably a copy.
@@ -118,6 +129,8 @@ fn defect(line: Option<&Line>, base: Base, saved: Revision) -> Option<String> {
         return Some(format!("`synod backup verify` has found damage in or after {}", snapshot.path));
     }
     let chain = line.chain(snapshot.to, 0);
-    let is_short = chain.end.revision < saved;
-    is_short.then(|| chain.gap().unwrap_or_else(|| "its newest pieces are missing".to_owned()))
+    if chain.end.revision >= saved {
+        return None;
+    }
+    Some(chain.gap().unwrap_or_else(|| "its newest pieces are missing".to_owned()))
 }

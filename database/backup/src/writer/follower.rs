@@ -148,12 +148,13 @@ impl<'w> Follower<'w> {
         let others = writer.job.client.each().filter(|(endpoint, _)| *endpoint != stranger.endpoint);
         let ask = async |(_, other): (String, Client)| timeout(ANSWER_MAX, writer.has_record(&other)).await;
         let answers = join_all(others.map(ask)).await;
-        let doubt = if answers.iter().any(|answer| matches!(answer, Ok(Ok(true)))) {
+
+        let has_holder = answers.iter().any(|answer| matches!(answer, Ok(Ok(true))));
+        let has_silent = answers.iter().any(|answer| !matches!(answer, Ok(Ok(_))));
+        let doubt = if has_holder {
             self.doubted_at = None;
             "another endpoint still has it"
-        } else if answers.iter().any(|answer| !matches!(answer, Ok(Ok(_))))
-            && self.doubted_at.get_or_insert_with(Instant::now).elapsed() < SILENCE_MAX
-        {
+        } else if has_silent && self.doubted_at.get_or_insert_with(Instant::now).elapsed() < SILENCE_MAX {
             "another endpoint does not answer, so a new line begins only after a minute"
         } else {
             return Halt::End(End::Forked);
@@ -168,7 +169,7 @@ impl<'w> Follower<'w> {
     async fn step(&mut self, member: &Member) -> Result<bool, Halt> {
         let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
         self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
-        self.wanted.after = self.position.map(|it| it.revision);
+        self.wanted.after = self.position.map(|position| position.revision);
         let fetched = timed(cluster::frame(&member.client, &self.wanted), |frame| frame.millis).await;
         let (mut frame, reading) = match fetched {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
@@ -187,9 +188,10 @@ impl<'w> Follower<'w> {
             }
             fetched => fetched?,
         };
+
         self.writer.clock.borrow_mut().observe(frame.marks.last().copied(), reading);
         frame.millis = self.writer.clock.borrow().time(reading);
-        if self.position.is_some_and(|it| frame.index < it.index) {
+        if self.position.is_some_and(|position| frame.index < position.index) {
             // A forced start has lost entries that made no revision, such as changes of users.
             return Err(Halt::End(End::Forked));
         }
@@ -199,6 +201,7 @@ impl<'w> Follower<'w> {
         if let Some(known) = &self.leases {
             frame.shorten(known).map_err(|error| Failure::refused(error.to_string()))?;
         }
+
         let is_current = frame.until == frame.revision;
         let millis = if is_current { frame.millis } else { self.complete_millis };
         if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
@@ -211,6 +214,7 @@ impl<'w> Follower<'w> {
             self.store(&frame, millis).await?;
         }
         self.complete_millis = millis;
+
         let saved = frame.until;
         let users = self.wanted.users.unwrap_or_default();
         let has_snapshot = self.writer.is_sound();
@@ -238,11 +242,8 @@ impl<'w> Follower<'w> {
         let is_news = *self.writer.record.borrow() != record;
         let change = is_news.then(|| RecordChange::Report(record.clone(), least));
         let records = cluster::records(&member.client, change).await?;
-        match records
-            .into_iter()
-            .map(|(it, _)| it)
-            .find(|it| it.line == record.line || it.target == record.target)
-        {
+        let mut stored = records.into_iter().map(|(stored, _age)| stored);
+        match stored.find(|stored| stored.line == record.line || stored.target == record.target) {
             Some(found) if found.writer == record.writer && found.fetched >= record.fetched => {
                 *self.writer.record.borrow_mut() = record;
                 Ok(())
@@ -268,13 +269,20 @@ impl<'w> Follower<'w> {
         self.position = Some(to);
         self.writer.later_bytes.update(|sum| sum + bytes);
         self.stored_at = Instant::now();
-        self.wanted.marked = frame.marks.last().map_or(self.wanted.marked.min(frame.until), |it| it.revision);
-        self.wanted.users = frame.users.as_ref().map(|(version, _)| *version).or(self.wanted.users);
+
+        self.wanted.marked = match frame.marks.last() {
+            Some(mark) => mark.revision,
+            None => self.wanted.marked.min(frame.until),
+        };
+        if let Some((version, _)) = &frame.users {
+            self.wanted.users = Some(*version);
+        }
         let leases = self.leases.get_or_insert_default();
         for id in &frame.ended_leases {
             leases.remove(id);
         }
         leases.extend(&frame.leases);
+
         if self.small.paths.is_empty() {
             self.small.from = from;
         }
@@ -290,7 +298,9 @@ impl<'w> Follower<'w> {
         }
         // After a failure the small pieces stay as they are.
         let SmallPieces { from, mut paths, frames } = std::mem::take(&mut self.small);
-        if let Some(to) = self.position.filter(|_| paths.len() >= MERGED_PIECES_MIN) {
+        if paths.len() >= MERGED_PIECES_MIN
+            && let Some(to) = self.position
+        {
             let merged = self.put(from, to, millis, &frames).await?.path;
             paths.retain(|path| *path != merged);
             let target = self.writer.job.target.clone();

@@ -37,6 +37,8 @@ use crate::encryption::Recipient;
 use crate::target::Target;
 use crate::{cluster, encryption};
 
+/// The longest period for `--every`.
+const EVERY_MAX: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 const RETRY_FACTOR_MAX: u32 = 8;
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -126,7 +128,7 @@ struct Base {
 
 pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure> {
     let recipients = encryption::recipients(&arguments.encrypt_to)?;
-    if arguments.every > Duration::from_secs(30) {
+    if arguments.every > EVERY_MAX {
         return Err(Failure::usage(
             "--every: expected at most 30s, since a backup counts as stuck after a minute",
         ));
@@ -134,6 +136,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
     let target = Target::open(&arguments.target, true)?;
     let job =
         Job { arguments, client, target: &target, recipients: &recipients, errors: &RefCell::default() };
+
     let mut signals = Signals::listen()?;
     let mut trouble = Trouble::default();
     let mut is_first = true;
@@ -152,6 +155,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
             Ok(begun) => begun,
         };
         is_first = false;
+
         let is_stopping = Cell::new(false);
         let mut follower = Follower::new(&writer, position);
         let mut following = std::pin::pin!(follower.run(&is_stopping));
@@ -165,6 +169,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
                 timeout(STOP_WITHIN, following).await.unwrap_or(End::Stopped)
             }
         };
+
         match end {
             End::Forked if !is_stopping.get() => {}
             End::Failed(failure) => {
@@ -201,7 +206,14 @@ impl Writer<'_> {
 
     /// Whether the pieces lead from a snapshot to the end.
     fn has_snapshot(&self) -> bool {
-        self.base.get().zip(self.unbroken_since.get()).is_some_and(|(base, since)| base.at.covers(since))
+        self.connected_base().is_some()
+    }
+
+    /// The newest snapshot, if the pieces lead from it to the end.
+    fn connected_base(&self) -> Option<Base> {
+        let base = self.base.get()?;
+        let since = self.unbroken_since.get()?;
+        base.at.covers(since).then_some(base)
     }
 
     /// Whether the backup needs no operator. Without new snapshots nothing is pruned, and a restore
@@ -238,7 +250,7 @@ impl Writer<'_> {
     async fn has_record(&self, endpoint: &Client) -> Result<bool, Failure> {
         let own = self.record.borrow().clone();
         let records = cluster::records(endpoint, None).await?;
-        Ok(records.iter().any(|(it, _)| it.writer == own.writer && it.fetched >= own.fetched))
+        Ok(records.iter().any(|(stored, _age)| stored.writer == own.writer && stored.fetched >= own.fetched))
     }
 
     /// Fails unless a member has this writer's record. Without it, its history may be another one.

@@ -50,7 +50,7 @@ impl Writer<'_> {
             line: record.line,
             writer: record.writer,
             serial: 0,
-            snapshot_millis: self.base.get().filter(|_| self.has_snapshot()).map_or(0, |base| base.millis),
+            snapshot_millis: self.connected_base().map_or(0, |base| base.millis),
             verified_millis: self.verified_millis.get(),
             error_millis: errors.last_millis,
             error: errors.last.clone(),

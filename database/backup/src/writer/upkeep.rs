@@ -25,6 +25,7 @@ const PART_BYTES: usize = 32 << 20;
 const LATER_BYTES_MIN: u64 = 1 << 30;
 /// After a failure, work rests for this multiple of its time, because it burdens a member.
 const REST_FACTOR: u32 = 4;
+const REST_MAX: Duration = Duration::from_secs(600);
 const PRUNE_EVERY: Duration = Duration::from_secs(3_600);
 
 /// What the name of a snapshot says.
@@ -37,7 +38,8 @@ impl Writer<'_> {
     /// Runs until it is dropped.
     pub(super) async fn upkeep(&self) -> End {
         // Pruning must not wait for a snapshot, which may need its space.
-        join(self.save_snapshots_and_hashes(), self.prune_regularly()).await.0
+        let (end, ()) = join(self.save_snapshots_and_hashes(), self.prune_regularly()).await;
+        end
     }
 
     async fn save_snapshots_and_hashes(&self) -> End {
@@ -50,6 +52,7 @@ impl Writer<'_> {
             if self.unbroken_since.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
             }
+
             let result = if self.is_snapshot_due() {
                 hashed_at = None;
                 let saved = self.save_snapshot().await;
@@ -70,9 +73,10 @@ impl Writer<'_> {
             } else {
                 continue;
             };
+
             let rest = if result.is_err() { began.elapsed() * REST_FACTOR } else { Duration::ZERO };
             trouble.report(self.job, result).await;
-            sleep(rest.min(Duration::from_secs(600))).await;
+            sleep(rest.min(REST_MAX)).await;
         }
     }
 
@@ -85,7 +89,7 @@ impl Writer<'_> {
     }
 
     fn is_snapshot_due(&self) -> bool {
-        let Some(base) = self.base.get().filter(|_| self.has_snapshot()) else { return true };
+        let Some(base) = self.connected_base() else { return true };
         Instant::now() >= base.due_at || self.later_bytes.get() > base.bytes.max(LATER_BYTES_MIN)
     }
 
@@ -105,7 +109,8 @@ impl Writer<'_> {
         };
         let base = match (sent, upload) {
             (Ok(snapshot), Some(upload)) => {
-                upload.finish().await.map(|_| snapshot).map_err(|error| self.job.target.failure(error))?
+                upload.finish().await.map_err(|error| self.job.target.failure(error))?;
+                snapshot
             }
             (sent, upload) => {
                 if let Some(upload) = upload {
@@ -115,6 +120,7 @@ impl Writer<'_> {
                 return sent.map(drop);
             }
         };
+
         self.base.set(Some(Base { listed_by: Instant::now() + self.check_every() / 2, ..base }));
         self.later_bytes.update(|sum| sum - earlier_bytes);
         tracing::info!(
@@ -154,7 +160,8 @@ impl Writer<'_> {
                 return upload.wait_for_capacity(2).await.map_err(failed);
             }
             beginning.extend_from_slice(part);
-            if let Some(revision) = revision_of(&beginning).map_err(|it| Failure::refused(it.to_string()))? {
+            let revision = revision_of(&beginning).map_err(|error| Failure::refused(error.to_string()))?;
+            if let Some(revision) = revision {
                 let at = Position { revision, index };
                 let millis = self.time(channel.clone()).await?;
                 let path = self.line.snapshot_path(at, millis, self.is_encrypted());
@@ -168,6 +175,7 @@ impl Writer<'_> {
             }
             Ok(())
         };
+
         let left_out = download(channel.clone(), Form::Synod, None, write).await?;
         let Some((Name { at, millis }, upload)) = named.zip(upload.as_mut()) else {
             return Err(Failure::refused("expected a snapshot from the member, found only its beginning"));
@@ -175,6 +183,7 @@ impl Writer<'_> {
         let end = sealer.finish();
         bytes += end.len() as u64;
         upload.write(&end);
+
         for part in &left_out.parts {
             tracing::warn!("the member is damaged, and its snapshot lacks {part}");
         }
@@ -223,6 +232,7 @@ impl Writer<'_> {
         if expired.is_empty() {
             return Ok(());
         }
+
         let snapshots = line.snapshots.iter().filter(|file| expired.contains(&file.path)).count();
         let files = counted(expired.len(), "file");
         self.job.target.delete(expired, Proof::Expired { newest_snapshot: newest.path.clone() }).await?;
