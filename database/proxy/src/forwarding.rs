@@ -54,7 +54,8 @@ where
                 tokio::spawn(serve(program));
             }
             Err(error) => {
-                if !std::mem::replace(&mut is_refusing, true) {
+                if !is_refusing {
+                    is_refusing = true;
                     note!("Error: cannot accept a connection: {error}");
                 }
                 tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
@@ -119,6 +120,7 @@ impl Members {
         // As in Go, a name with both kinds of addresses stands for its IPv4 address.
         let own = resolve(&format!("{host}{address}")).min_by_key(SocketAddr::is_ipv6);
         let own = own.ok_or_else(|| refused("expected HOST:PORT, such as 0.0.0.0:23790"))?;
+
         let is_own =
             |other: SocketAddr| other == own || (own.ip().is_unspecified() && other.ip().is_loopback());
         let port = format!(":{}", own.port());
@@ -147,7 +149,9 @@ impl Members {
         let mut members = self.members().clone();
         let first = self.connections.fetch_add(1, Ordering::Relaxed) % members.len();
         members.rotate_left(first);
+        // The sort is stable, so it only moves the members that have failed lately to the end.
         members.sort_by_key(|member| member.has_failed_within(self.retry_delay));
+
         for member in members {
             let opening = async {
                 match protocol {
@@ -179,13 +183,15 @@ impl Member {
     }
 
     fn reached(&self) {
-        if self.failed_at().take().is_some() {
+        let had_failed = self.failed_at().take().is_some();
+        if had_failed {
             note!("{} is reachable again", self.endpoint.name());
         }
     }
 
     fn failed(&self, error: &io::Error) {
-        if self.failed_at().replace(Instant::now()).is_none() {
+        let had_failed = self.failed_at().replace(Instant::now()).is_some();
+        if !had_failed {
             note!("{} is unreachable: {}", self.endpoint.name(), explain_tls(error));
         }
     }

@@ -51,13 +51,17 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     raise_file_limit();
     block_on(async {
         if let Some(discovery) = context.global.discovery(false) {
-            let authorities = arguments.trusted_ca_file.as_ref().filter(|path| !path.is_empty());
-            options.authorities = authorities.map(PathBuf::from).or(options.authorities.take());
+            if let Some(path) = &arguments.trusted_ca_file
+                && !path.is_empty()
+            {
+                options.authorities = Some(PathBuf::from(path));
+            }
             options.endpoints = discover(discovery, &options, &dns::Resolver::system()).await?;
         }
         let members = Arc::new(Members::new(&options, arguments.retry_delay)?);
         let address = &arguments.listen_addr;
         let listener = members.listen("--listen-addr", address)?;
+
         // As process 1 of a container, a program without a handler ignores SIGTERM.
         let mut signals = Signals::listen()?;
         note!("ready to proxy client requests at {address} to {}", members.names().join(", "));

@@ -35,7 +35,9 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let Command::Start(arguments) = command;
     let mut options = context.global.client_options(context.program)?;
     arguments.check(&options)?;
-    options.insecure_transport &= !options.skip_verification;
+    if options.skip_verification {
+        options.insecure_transport = false;
+    }
     if let Some(path) = &options.certificate {
         refuse_common_name(path)?;
     }
@@ -44,6 +46,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     if metrics_url.as_ref().is_some_and(|url| url.is_tls) && tls.is_none() {
         return Err(Failure::usage("--metrics-addr: https needs --cert-file and --key-file, or --auto-tls"));
     }
+
     raise_file_limit();
     block_on(async {
         if let Some(discovery) = context.global.discovery(false) {
@@ -56,11 +59,12 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             let address = url.to_string();
             let address = address.rsplit('/').next().unwrap_or_default();
             let listener = members.listen("--metrics-addr", address)?;
-            let tls = tls.clone().filter(|_| url.is_tls);
+            let tls = if url.is_tls { tls.clone() } else { None };
             let relay = Relay { members: Arc::clone(&members), tls, passes_grpc: false };
             let accepting = accept_each::<(), _>(listener, move |client| relay.clone().serve(client));
             tokio::spawn(exit_on_panic("serving the metrics", accepting));
         }
+
         // As process 1 of a container, a program without a handler ignores SIGTERM.
         let mut signals = Signals::listen()?;
         note!("started gRPC proxy at {address} to {}", members.names().join(", "));

@@ -130,6 +130,7 @@ impl Arguments {
                  grpc-proxy supports it, and works in front of Synod"
             )));
         }
+
         let ignored = [
             ("--dial-keepalive-time", is_set(&flags.dial_keepalive_time)),
             ("--dial-keepalive-timeout", is_set(&flags.dial_keepalive_timeout)),

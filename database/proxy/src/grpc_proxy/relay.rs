@@ -46,13 +46,15 @@ impl Relay {
         if !self.passes_grpc {
             Arc::make_mut(&mut config).alpn_protocols = vec![b"http/1.1".to_vec()];
         }
-        self.relay(timeout(PATIENCE, TlsAcceptor::from(config).accept(client)).await??).await
+        let client = timeout(PATIENCE, TlsAcceptor::from(config).accept(client)).await??;
+        self.relay(client).await
     }
 
     async fn relay(&self, client: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
         let mut client = BufReader::new(client);
         let head = timeout(PATIENCE, read_head(&mut client)).await??;
-        if !(self.passes_grpc && head.starts_with(HTTP2_FIRST_LINE)) {
+        let is_grpc = self.passes_grpc && head.starts_with(HTTP2_FIRST_LINE);
+        if !is_grpc {
             let answered = timeout(PATIENCE, self.answer(&head, &mut client)).await;
             client.shutdown().await?;
             return answered?;
