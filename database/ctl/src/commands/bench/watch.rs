@@ -34,7 +34,7 @@ pub async fn measure(
     plan: &Plan,
 ) -> Result<Measurement, Failure> {
     let mut writer = Caller::dial(dialer, 0).await?;
-    let (created, mut ready) = mpsc::unbounded_channel();
+    let (unready, mut all_ready) = mpsc::unbounded_channel();
     let (stop, stopped) = watch::channel(false);
     let mut watching = JoinSet::new();
     let count = callers.len() as u64;
@@ -42,8 +42,8 @@ pub async fn measure(
     for (number, caller) in (0..).zip(callers) {
         let has_one_more = number < load.clients % count;
         let streams = load.clients / count + u64::from(has_one_more);
-        let mut watchers =
-            Watchers { plan: plan.clone(), created: created.clone(), measurement: Measurement::new() };
+        let unconfirmed = vec![unready.clone(); streams as usize];
+        let mut watchers = Watchers { plan: plan.clone(), unconfirmed, measurement: Measurement::new() };
         let span = span.clone();
         let mut stopped = stopped.clone();
         watching.spawn(async move {
@@ -56,10 +56,9 @@ pub async fn measure(
             watchers.measurement
         });
     }
-    drop(created);
-    for _ in 0..load.clients {
-        ready.recv().await;
-    }
+    drop(unready);
+    // The channel closes when each watch is confirmed, or its connection has failed.
+    all_ready.recv().await;
 
     let rests = Values::letters(load.value.len().saturating_sub(TIME_DIGITS));
     // The writer's time begins when all watchers are ready.
@@ -88,8 +87,8 @@ pub async fn measure(
 /// The watchers of one connection.
 struct Watchers {
     plan: Plan,
-    /// Receives a message for each watch that the server has confirmed.
-    created: mpsc::UnboundedSender<()>,
+    /// One sender for each watch that the server has yet to confirm. They send nothing.
+    unconfirmed: Vec<mpsc::UnboundedSender<()>>,
     measurement: Measurement,
 }
 
@@ -135,8 +134,7 @@ impl Watchers {
             let now = self.plan.began.elapsed();
             let answer = WatchResponse::decode(message).map_err(|error| error.to_string())?;
             if answer.created {
-                // This fails if the measurement has ended.
-                let _ = self.created.send(());
+                self.unconfirmed.pop();
             }
             for at in answer.events.iter().filter_map(|event| sent_at(&event.kv.as_ref()?.value)) {
                 self.measurement.answered(now.saturating_sub(at));
