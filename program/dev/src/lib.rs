@@ -1,4 +1,5 @@
-//! `synod dev`: runs a cluster in one process, for trying and for development.
+//! `synod dev`: runs a cluster in one process, for trying and for development. This crate only
+//! serves the programs `synod` and `synod-dev`, and offers no API.
 //!
 //! The members are as separate as processes: each has its own store, and they communicate through
 //! sockets. Member i (from 0) serves clients on port P + 2i and other members on port P + 2i + 1,
@@ -36,6 +37,7 @@ const NODES_MAX: i64 = 9;
 
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
+#[expect(missing_docs, reason = "clap would show the text in place of the command's own")]
 pub struct Arguments {
     /// Number of members. Five of them vote, and the others are observers
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -58,13 +60,18 @@ pub struct Arguments {
 
 /// The configuration of the cluster.
 #[derive(Debug, PartialEq, Eq)]
-pub struct DevConfig {
+struct DevConfig {
     /// The parent directory of the members' data.
-    pub data: PathBuf,
-    pub members: Vec<ServeConfig>,
+    data: PathBuf,
+    members: Vec<ServeConfig>,
 }
 
-pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
+/// Runs the cluster until the process receives a signal to stop. `mount_tools` adds the web pages
+/// that need no cluster.
+///
+/// # Errors
+/// When a port is taken, or a member fails.
+pub fn run(arguments: Arguments, mount_tools: fn(Site) -> Site) -> Result<Exit, Failure> {
     let config = plan(&arguments, |name| std::env::var_os(name))?;
     check_ports(&config)?;
     if matches!(arguments.nodes, 2 | 4) {
@@ -75,11 +82,10 @@ pub fn run(arguments: Arguments) -> Result<Exit, Failure> {
             arguments.nodes
         );
     }
-    start(config, arguments.listen)
+    start(config, arguments.listen, mount_tools)
 }
 
-/// Runs the cluster until the process receives a signal to stop.
-fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
+fn start(config: DevConfig, listen: SocketAddr, mount_tools: fn(Site) -> Site) -> Result<Exit, Failure> {
     // The members' log lines about starting are not useful here.
     log::start_simply(tracing::Level::ERROR);
     let began = Instant::now();
@@ -89,7 +95,8 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
             started = serving::start_all(&config.members, threads) => started?,
             () = shutdown.requested() => return Ok(Exit::Fine),
         };
-        let (local, (crasher, orders)) = (Arc::new(LocalMembers::default()), Crasher::new());
+        let local = Arc::new(LocalMembers::default());
+        let (crasher, orders) = Crasher::new();
         // Both lists are sorted by name.
         for (config, (_, running)) in config.members.iter().zip(&members) {
             local.add(config, running)?;
@@ -128,13 +135,6 @@ fn start(config: DevConfig, listen: SocketAddr) -> Result<Exit, Failure> {
     })
 }
 
-/// Adds the pages that need no cluster.
-fn mount_tools(site: Site) -> Site {
-    #[cfg(feature = "lab")]
-    let site = synod_lab_cli::mount(site);
-    synod_check_cli::mount(site)
-}
-
 /// The text that is printed when the cluster is ready.
 fn welcome(config: &DevConfig, took: Duration) -> String {
     let count = config.members.len();
@@ -142,9 +142,10 @@ fn welcome(config: &DevConfig, took: Duration) -> String {
     let mut text = format!("{members} ready to serve client requests, after {} ms.\n\n", took.as_millis());
     let mut hosts = Vec::new();
     for member in &config.members {
-        let (name, data) = (&member.name, member.data_dir.display());
-        let [clients, peers] =
-            [&member.advertise_client_urls, &member.initial_advertise_peer_urls].map(|list| urls::join(list));
+        let name = &member.name;
+        let data = member.data_dir.display();
+        let clients = urls::join(&member.advertise_client_urls);
+        let peers = urls::join(&member.initial_advertise_peer_urls);
         text += &format!("  {name:<4} clients {clients}   peers {peers}   data {data}\n");
         hosts.push(clients.replace("http://", ""));
     }

@@ -74,10 +74,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("external", &["machine", "sim", "check"]),
     ("lab-cli", &["cli-support", "check-cli", "external", "lab", "lab-pages", "live", "sim", "web"]),
     ("test-servers", &["api", "grpc", "server", "trial"]),
+    ("dev", &["cli-support", "startup", "cluster-pages", "web"]),
     (
         "synod",
         &[
             "cli-support",
+            "dev",
             "client",
             "ctl",
             "backup",

@@ -2,8 +2,7 @@
 
 use crate::source::{Finding, Source};
 
-const COMMANDS: &[&str] =
-    &["cargo run --profile quick --no-default-features -- dev", "cargo test --workspace"];
+const COMMANDS: &[&str] = &["cargo run --profile quick -p synod-dev", "cargo test --workspace"];
 /// The heading of their section.
 const HEADING: &str = "set up";
 
@@ -44,13 +43,8 @@ fn other_commands_are_found() {
     let of = |lines: &str| {
         setup_commands(&Source::new("README.md", &format!("# A\n## Set up\n```sh\n{lines}\n```\n"))).len()
     };
-    assert_eq!(
-        of(
-            "cargo run --profile quick --no-default-features -- dev   # a cluster\n\n$ cargo test --workspace"
-        ),
-        0
-    );
-    assert_eq!(of("cargo run --profile quick --no-default-features -- dev"), 1);
-    assert_eq!(of("make\ncargo run --profile quick --no-default-features -- dev\ncargo test --workspace"), 1);
+    assert_eq!(of("cargo run --profile quick -p synod-dev   # a cluster\n\n$ cargo test --workspace"), 0);
+    assert_eq!(of("cargo run --profile quick -p synod-dev"), 1);
+    assert_eq!(of("make\ncargo run --profile quick -p synod-dev\ncargo test --workspace"), 1);
     assert_eq!(setup_commands(&Source::new("README.md", "# nothing")).len(), 1);
 }

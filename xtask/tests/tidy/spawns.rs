@@ -23,7 +23,7 @@ const SERVING: &[&str] = &[
     "lab/ntp/src/",
     "lab/kdc/src/",
     "program/synod/src/commands/serve.rs",
-    "program/synod/src/commands/dev.rs",
+    "program/dev/src/lib.rs",
 ];
 const SPAWNS: &[&str] = &["spawn", "spawn_on", "spawn_blocking", "spawn_local", "spawn_scoped"];
 /// These block on a full pipe, and panic on a full disk.

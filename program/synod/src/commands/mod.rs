@@ -4,7 +4,6 @@
 mod check;
 mod completions;
 mod defrag;
-mod dev;
 pub mod exit_codes;
 mod file_lock;
 mod hashkv;
@@ -29,6 +28,7 @@ use synod_ctl::{
 #[cfg(feature = "lab")]
 use synod_lab_cli as lab;
 use synod_proxy::{gateway, grpc_proxy};
+use synod_web::Site;
 
 use exit_codes::ExitCodes;
 
@@ -77,7 +77,7 @@ impl CommandLine {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a local cluster for experiments and development
-    Dev(dev::Arguments),
+    Dev(synod_dev::Arguments),
     /// Run one member of a cluster, with the same flags as etcd
     Serve(serve::Arguments),
     /// Show the health of the cluster and of each member
@@ -230,7 +230,7 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         umask(Mode::RWXG | Mode::RWXO);
     }
     match command {
-        Command::Dev(arguments) => dev::run(arguments),
+        Command::Dev(arguments) => synod_dev::run(arguments, mount_tools),
         Command::Serve(arguments) => serve::run(arguments),
         Command::Status(arguments) => status::run(&context, &arguments),
         Command::Scrub(arguments) => scrub::run(&context, &arguments),
@@ -290,4 +290,11 @@ fn run_in(context: Context, command: Command) -> Result<Exit, Failure> {
         Command::Version(_) if context.is_etcds_tool() => version::run_as_tool(context.program),
         Command::Version(arguments) => version::run(&arguments),
     }
+}
+
+/// Adds the web pages that need no cluster.
+fn mount_tools(site: Site) -> Site {
+    #[cfg(feature = "lab")]
+    let site = lab::mount(site);
+    synod_check_cli::mount(site)
 }

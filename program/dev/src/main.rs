@@ -1,0 +1,46 @@
+//! The program `synod-dev`: `synod dev` alone, for a first look.
+//!
+//! It lacks the client commands, backups, proxies, checkers and the laboratory, so it is built much
+//! sooner than `synod`.
+
+use std::process::ExitCode;
+
+use clap::Parser;
+use rustix::fs::Mode;
+use rustix::process::umask;
+use synod_cli_support::{Exit, Failure, log, note};
+
+/// Run a local cluster for experiments and development
+#[derive(Parser)]
+#[command(name = "synod-dev", version)]
+struct CommandLine {
+    #[command(flatten)]
+    arguments: synod_dev::Arguments,
+    /// A command of `synod`, with its arguments
+    #[arg(hide = true, trailing_var_arg = true)]
+    command: Vec<String>,
+}
+
+fn main() -> ExitCode {
+    let exit = run(CommandLine::parse()).unwrap_or_else(|failure| {
+        if let Some(message) = failure.message {
+            note!("Error: {message}");
+        }
+        failure.exit
+    });
+    log::flush();
+    exit.into()
+}
+
+fn run(command_line: CommandLine) -> Result<Exit, Failure> {
+    if let Some(command) = command_line.command.first() {
+        return Err(Failure::usage(format!(
+            "this program only runs a local cluster, and takes no command. The whole program has all \
+             commands: cargo run --profile quick -- {command}"
+        )));
+    }
+    log::use_queues()?;
+    // The members' files contain all keys and values.
+    umask(Mode::RWXG | Mode::RWXO);
+    synod_dev::run(command_line.arguments, |site| site)
+}

@@ -1,0 +1,36 @@
+//! The program of the README's first command.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+
+use synod_test_support::free_ports;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_synod-dev");
+
+#[test]
+fn it_starts_a_cluster_with_its_pages() {
+    let data = tempfile::tempdir().unwrap();
+    // The pages, the clients and the peers have one port each.
+    let ports = free_ports(3).unwrap();
+    let mut child = Command::new(PROGRAM)
+        .args(["--nodes=1", &format!("--listen=127.0.0.1:{}", ports[1]), "--data"])
+        .arg(data.path())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let first = lines.next();
+    let is_ready = lines.any(|line| line.starts_with("A member is ready"));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(is_ready);
+    assert!(first.is_some_and(|line| line.contains(&format!(":{}", ports[0]))));
+}
+
+#[test]
+fn a_command_that_it_lacks_is_named() {
+    let output = Command::new(PROGRAM).args(["backup", "run", "--keep=7d"]).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success());
+    assert!(error.contains("cargo run --profile quick -- backup"), "{error}");
+}
