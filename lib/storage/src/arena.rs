@@ -17,6 +17,7 @@ const RECORD_BYTES_MAX: usize = CHUNK_BYTES_MAX / 8;
 pub(crate) struct Arena {
     /// The unused end of the newest chunk.
     free: BytesMut,
+    /// The size of the newest chunk. The next one is twice as large, up to the limit.
     chunk_bytes: usize,
     /// Empty between uses; kept for its allocation.
     head: Vec<u8>,
@@ -38,6 +39,7 @@ impl Arena {
         if bytes > RECORD_BYTES_MAX {
             return [&self.head, tail].concat().into();
         }
+
         if bytes > self.free.capacity() {
             self.chunk_bytes = (2 * self.chunk_bytes).clamp(bytes, CHUNK_BYTES_MAX);
             self.free = BytesMut::with_capacity(self.chunk_bytes);

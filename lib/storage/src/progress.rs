@@ -26,6 +26,9 @@ impl Progress {
     /// The number of completed steps; `None` while there is nothing to do.
     #[must_use]
     pub fn steps(&self) -> Option<u64> {
-        self.has_work.load(Ordering::Relaxed).then(|| self.steps.load(Ordering::Relaxed))
+        if !self.has_work.load(Ordering::Relaxed) {
+            return None;
+        }
+        Some(self.steps.load(Ordering::Relaxed))
     }
 }

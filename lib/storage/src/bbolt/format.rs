@@ -8,8 +8,12 @@ pub const ELEMENT_BYTES: usize = 16;
 const META_BYTES: usize = 64;
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
+/// The smallest page size that bbolt tries. A meta page's content is within as many bytes.
+pub const PAGE_BYTES_MIN: u32 = 1_024;
 /// The largest page size that bbolt tries.
-pub const PAGE_BYTES_MAX: u32 = 1_024 << 14;
+pub const PAGE_BYTES_MAX: u32 = PAGE_BYTES_MIN << 14;
+/// The number of meta pages, with which a file begins.
+pub const META_PAGES: u64 = 2;
 
 /// Kinds of pages.
 pub const BRANCH: u16 = 1;
@@ -18,6 +22,8 @@ pub const META: u16 = 4;
 pub const FREE_LIST: u16 = 16;
 /// The flag of an element whose value is a bucket.
 pub const BUCKET: u32 = 1;
+/// The flags of any other element.
+pub const NO_FLAGS: u32 = 0;
 
 /// The header of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +48,12 @@ impl Header {
 
     /// `None` if the page is shorter than a header.
     pub fn decode(page: &[u8]) -> Option<Self> {
-        let two = |at: usize| Some(u16::from_le_bytes(*page.get(at..)?.first_chunk()?));
-        Some(Self { number: u64_at(page, 0)?, kind: two(8)?, count: two(10)?, overflow: u32_at(page, 12)? })
+        Some(Self {
+            number: u64_at(page, 0)?,
+            kind: u16_at(page, 8)?,
+            count: u16_at(page, 10)?,
+            overflow: u32_at(page, 12)?,
+        })
     }
 }
 
@@ -71,6 +81,7 @@ impl Meta {
         for number in [self.root, 0, self.free_list, self.pages, self.transaction] {
             out.extend_from_slice(&number.to_le_bytes());
         }
+
         let checksum = fnv1a(&out[HEADER_BYTES..]);
         out.extend_from_slice(&checksum.to_le_bytes());
         out.resize(self.page_bytes as usize, 0);
@@ -84,6 +95,7 @@ impl Meta {
         if !is_known || u64_at(meta, META_BYTES - 8)? != fnv1a(&meta[..META_BYTES - 8]) {
             return None;
         }
+
         let found = Self {
             page_bytes: u32_at(meta, 8)?,
             root: u64_at(meta, 16)?,
@@ -91,7 +103,7 @@ impl Meta {
             pages: u64_at(meta, 40)?,
             transaction: u64_at(meta, 48)?,
         };
-        let is_sound = (1_024..=PAGE_BYTES_MAX).contains(&found.page_bytes)
+        let is_sound = (PAGE_BYTES_MIN..=PAGE_BYTES_MAX).contains(&found.page_bytes)
             && found.page_bytes.is_power_of_two()
             && found.pages.checked_mul(found.page_bytes.into()).is_some();
         is_sound.then_some(found)
@@ -101,6 +113,10 @@ impl Meta {
 /// Whether a page begins as bbolt's meta pages do.
 pub fn has_magic(page: &[u8]) -> bool {
     u32_at(page, HEADER_BYTES) == Some(MAGIC)
+}
+
+fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
+    Some(u16::from_le_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
 pub fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
@@ -113,7 +129,7 @@ pub fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
 
 /// The 64-bit hash FNV-1a.
 fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    })
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0000_0100_0000_01b3;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
 }

@@ -40,7 +40,7 @@ pub enum BboltError {
     Read {
         /// The offset in the file.
         offset: u64,
-        /// The error.
+        /// What the operating system has reported.
         source: io::Error,
     },
     /// The file is not a bbolt file.
@@ -60,11 +60,11 @@ pub enum BboltError {
     /// A page is damaged.
     #[error("page {page}, at offset {offset}, is damaged: {found}")]
     Page {
-        /// Its number.
+        /// Its number, counted from the first meta page.
         page: u64,
         /// Its offset in the file.
         offset: u64,
-        /// The problem.
+        /// What is wrong with it, as a clause of the message.
         found: String,
     },
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::BboltError;
 use super::format::{
-    BRANCH, BUCKET, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF, Meta, PAGE_BYTES_MAX, has_magic, u32_at,
-    u64_at,
+    BRANCH, BUCKET, ELEMENT_BYTES, HEADER_BYTES, Header, LEAF, META_PAGES, Meta, NO_FLAGS, PAGE_BYTES_MAX,
+    PAGE_BYTES_MIN, has_magic, u32_at, u64_at,
 };
 
 /// The most bytes that a page may have with those that continue it. Only a page of one or two large
@@ -17,6 +17,8 @@ use super::format::{
 const LONG_PAGE_BYTES_MAX: u64 = 256 << 20;
 /// Branches have two children at least, so no tree is deeper.
 const DEPTH_MAX: usize = 64;
+/// What a bucket's value has before a page that is stored within it.
+const BUCKET_HEADER_BYTES: usize = 16;
 
 /// Bytes that can be read at any offset.
 pub trait ReadAt {
@@ -70,28 +72,31 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
     /// When it is not a bbolt file, or is cut off.
     pub fn open(file: &'f F) -> Result<Self, BboltError> {
         let found = file.bytes().map_err(|source| BboltError::Read { offset: 0, source })?;
-        let first = read(file, found, 0, 1_024)?;
+        let first = read(file, found, 0, PAGE_BYTES_MIN.into())?;
+
         // The first meta page gives the position of the second. If the first is damaged, the second
         // is found where its own page size puts it.
         let first_meta = Meta::decode_page(&first);
-        let mut sizes: Vec<u32> = first_meta.iter().map(|meta| meta.page_bytes).collect();
-        if first_meta.is_none() {
-            sizes.extend((10..=PAGE_BYTES_MAX.ilog2()).map(|shift| 1 << shift));
-        }
+        let sizes: Vec<u32> = match first_meta {
+            Some(meta) => vec![meta.page_bytes],
+            None => (PAGE_BYTES_MIN.ilog2()..=PAGE_BYTES_MAX.ilog2()).map(|shift| 1 << shift).collect(),
+        };
         let mut newest = first_meta;
         for size in sizes {
-            let page = read(file, found, size.into(), 1_024)?;
+            let page = read(file, found, size.into(), PAGE_BYTES_MIN.into())?;
             let second = Meta::decode_page(&page).filter(|meta| meta.page_bytes == size);
             newest = newest.into_iter().chain(second).max_by_key(|meta| meta.transaction);
         }
+
         let Some(meta) = newest else {
             return Err(if has_magic(&first) { BboltError::Meta } else { BboltError::NotBbolt });
         };
         let reader = Self { file, meta };
-        match reader.pages_bytes() {
-            expected if expected > found => Err(BboltError::Truncated { expected, found }),
-            _ => Ok(reader),
+        let expected = reader.pages_bytes();
+        if expected > found {
+            return Err(BboltError::Truncated { expected, found });
         }
+        Ok(reader)
     }
 
     /// The length of all pages. A snapshot of etcd has a hash behind them.
@@ -109,7 +114,7 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
     /// # Errors
     /// When a page is damaged or cannot be read.
     pub fn names(&self) -> Result<Vec<Bytes>, BboltError> {
-        self.root()?.map(|element| Ok(element?.0)).collect()
+        self.root()?.map(|element| element.map(|(name, _)| name)).collect()
     }
 
     /// The entries of a bucket, in order; none if it does not exist.
@@ -124,7 +129,7 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
                 return self.open_bucket(&value, || buckets.damage("a bucket's value is too short"));
             }
         }
-        Ok(Bucket::new(self, 0))
+        Ok(Bucket::new(self, NO_FLAGS))
     }
 
     /// The entries of a bucket from the page on where `key` is or would be. So some smaller keys
@@ -154,10 +159,13 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
         value: &Bytes,
         damage: impl Fn() -> BboltError,
     ) -> Result<Bucket<'_, F>, BboltError> {
-        let mut bucket = Bucket::new(self, 0);
-        match u64_at(value, 0).filter(|_| value.len() >= 16).ok_or_else(&damage)? {
+        if value.len() < BUCKET_HEADER_BYTES {
+            return Err(damage());
+        }
+        let mut bucket = Bucket::new(self, NO_FLAGS);
+        match u64_at(value, 0).ok_or_else(&damage)? {
             0 => {
-                let bytes = value.slice(16..);
+                let bytes = value.slice(BUCKET_HEADER_BYTES..);
                 let header = Header::decode(&bytes).filter(|header| header.kind == LEAF);
                 let header = header.ok_or_else(&damage)?;
                 bucket.path.push(Page { header, bytes, next: 0 });
@@ -175,14 +183,15 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
     /// Reads a page of a tree, with those that continue it.
     fn page(&self, number: u64) -> Result<Page, BboltError> {
         let page_bytes = u64::from(self.meta.page_bytes);
-        // Pages 0 and 1 are the meta pages.
-        if !(2..self.meta.pages).contains(&number) {
+        if !(META_PAGES..self.meta.pages).contains(&number) {
             return Err(self.damage(number, format!("the file has pages 2 to {}", self.meta.pages)));
         }
+
         let offset = number * page_bytes;
         let failed = |source| BboltError::Read { offset, source };
         let mut bytes = vec![0; page_bytes as usize];
         self.file.read_at(&mut bytes, offset).map_err(failed)?;
+
         let header = Header::decode(&bytes).ok_or_else(|| self.damage(number, "it has no header"))?;
         if header.number != number {
             return Err(self.damage(number, format!("it says that it is page {}", header.number)));
@@ -194,6 +203,7 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
         if pages > self.meta.pages - number || pages * page_bytes > LONG_PAGE_BYTES_MAX {
             return Err(self.damage(number, format!("it says that it is {pages} pages long")));
         }
+
         if pages > 1 {
             bytes.resize((pages * page_bytes) as usize, 0);
             let rest = &mut bytes[page_bytes as usize..];
@@ -230,8 +240,10 @@ impl Page {
         let mut child = None;
         while self.next < usize::from(self.header.count) {
             let header_at = HEADER_BYTES + self.next * ELEMENT_BYTES;
-            let key_at = header_at.checked_add(u32_at(&self.bytes, header_at)? as usize)?;
-            let first = self.bytes.get(key_at..)?.get(..u32_at(&self.bytes, header_at + 4)? as usize)?;
+            let key_position = u32_at(&self.bytes, header_at)? as usize;
+            let key_bytes = u32_at(&self.bytes, header_at + 4)? as usize;
+            let key_at = header_at.checked_add(key_position)?;
+            let first = self.bytes.get(key_at..)?.get(..key_bytes)?;
             if child.is_some() && first > key {
                 break;
             }
@@ -241,15 +253,32 @@ impl Page {
         child
     }
 
-    /// The flags, key and value of the leaf's element whose header is at `header_at`.
-    fn entry(&self, header_at: usize) -> Option<(u32, Bytes, Bytes)> {
-        let number = |index: usize| u32_at(&self.bytes, header_at + 4 * index);
+    /// The leaf's element whose header is at `header_at`; `None` if it ends beyond the page.
+    fn entry(&self, header_at: usize) -> Option<LeafElement> {
+        let flags = u32_at(&self.bytes, header_at)?;
+        let key_position = u32_at(&self.bytes, header_at + 4)? as usize;
+        let key_bytes = u32_at(&self.bytes, header_at + 8)? as usize;
+        let value_bytes = u32_at(&self.bytes, header_at + 12)? as usize;
+
         // The position of the key is counted from the element's header.
-        let key_at = header_at.checked_add(number(1)? as usize)?;
-        let value_at = key_at.checked_add(number(2)? as usize)?;
-        let end = value_at.checked_add(number(3)? as usize).filter(|end| *end <= self.bytes.len())?;
-        Some((number(0)?, self.bytes.slice(key_at..value_at), self.bytes.slice(value_at..end)))
+        let key_at = header_at.checked_add(key_position)?;
+        let value_at = key_at.checked_add(key_bytes)?;
+        let end = value_at.checked_add(value_bytes)?;
+        if end > self.bytes.len() {
+            return None;
+        }
+        Some(LeafElement {
+            flags,
+            key: self.bytes.slice(key_at..value_at),
+            value: self.bytes.slice(value_at..end),
+        })
     }
+}
+
+struct LeafElement {
+    flags: u32,
+    key: Bytes,
+    value: Bytes,
 }
 
 /// The entries of a bucket in the order of their keys. It ends after the first error.
@@ -260,6 +289,7 @@ pub struct Bucket<'r, F: ?Sized> {
     path: Vec<Page>,
     /// How many pages the tree may still have.
     pages_left: u64,
+    /// The key that was returned last. The next one must be greater.
     last: Option<Bytes>,
 }
 
@@ -299,8 +329,9 @@ impl<'r, F: ReadAt + ?Sized> Bucket<'r, F> {
                 self.enter(child)?;
                 continue;
             }
+
             let entry = page.entry(header_at);
-            let (flags, key, value) =
+            let LeafElement { flags, key, value } =
                 entry.ok_or_else(|| self.damage("an element lies beyond the end of the page"))?;
             if flags != self.flags {
                 return Err(self.damage("it has a bucket where an entry should be, or the reverse"));

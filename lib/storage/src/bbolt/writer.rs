@@ -2,10 +2,15 @@
 
 use bytes::Bytes;
 
-use super::format::{BRANCH, BUCKET, ELEMENT_BYTES, FREE_LIST, HEADER_BYTES, Header, LEAF, Meta, PAGE_BYTES};
+use super::format::{
+    BRANCH, BUCKET, ELEMENT_BYTES, FREE_LIST, HEADER_BYTES, Header, LEAF, META_PAGES, Meta, NO_FLAGS,
+    PAGE_BYTES,
+};
 
-/// The pages before the first tree: two meta pages, and an empty list of free pages.
-const FIRST_PAGES: u64 = 3;
+/// The page after the meta pages has the list of free pages, which is empty.
+const FREE_LIST_PAGE: u64 = META_PAGES;
+/// The pages before the first tree.
+const FIRST_PAGES: u64 = FREE_LIST_PAGE + 1;
 
 /// Passes a file to `write`, page by page. `fill` adds the buckets and their entries. It is called
 /// twice, and must add the same both times.
@@ -20,15 +25,18 @@ pub fn write<E>(
     let mut buckets = Buckets::new(&mut count);
     fill(&mut buckets)?;
     let (root, pages) = buckets.finish()?;
-    for number in 0..2 {
+
+    for number in 0..META_PAGES {
         let page_bytes = PAGE_BYTES as u32;
-        let meta = Meta { page_bytes, root, free_list: FIRST_PAGES - 1, pages, transaction: number };
+        let meta = Meta { page_bytes, root, free_list: FREE_LIST_PAGE, pages, transaction: number };
         write(meta.encode_page(number).into())?;
     }
-    let free_list = Header { number: FIRST_PAGES - 1, kind: FREE_LIST, count: 0, overflow: 0 };
+
+    let free_list = Header { number: FREE_LIST_PAGE, kind: FREE_LIST, count: 0, overflow: 0 };
     let mut page = free_list.encode().to_vec();
     page.resize(PAGE_BYTES, 0);
     write(page.into())?;
+
     let mut buckets = Buckets::new(&mut write);
     fill(&mut buckets)?;
     let written = buckets.finish()?;
@@ -40,6 +48,7 @@ pub fn write<E>(
 pub struct Buckets<'w, E> {
     pages: Pages<'w, E>,
     buckets: Tree,
+    /// The bucket that takes entries, with its name.
     open: Option<(Bytes, Tree)>,
 }
 
@@ -54,7 +63,7 @@ impl<'w, E> Buckets<'w, E> {
     /// When a page cannot be written.
     pub fn begin(&mut self, name: &'static str) -> Result<(), E> {
         self.close()?;
-        self.open = Some((name.into(), Tree::new(0)));
+        self.open = Some((name.into(), Tree::new(NO_FLAGS)));
         Ok(())
     }
 
@@ -88,6 +97,7 @@ impl<'w, E> Buckets<'w, E> {
 }
 
 struct Pages<'w, E> {
+    /// The number of the next page that is written.
     next: u64,
     write: &'w mut dyn FnMut(Bytes) -> Result<(), E>,
 }
@@ -109,6 +119,7 @@ impl Element {
 struct Level {
     kind: u16,
     elements: Vec<Element>,
+    /// The size of a page with all these elements.
     bytes: usize,
 }
 
@@ -174,10 +185,12 @@ impl Tree {
         let kind = self.levels[depth].kind;
         let bytes: usize = elements.iter().map(|element| element.bytes(kind)).sum();
         self.levels[depth].bytes -= bytes;
+
         let number = pages.next;
         let page = encode_page(number, kind, self.flags, &elements, HEADER_BYTES + bytes);
         pages.next += (page.len() / PAGE_BYTES) as u64;
         (pages.write)(page.into())?;
+
         if !is_root {
             if self.levels.len() == depth + 1 {
                 self.levels.push(Level::new(BRANCH));
@@ -195,10 +208,12 @@ fn encode_page(number: u64, kind: u16, flags: u32, elements: &[Element], bytes: 
     let overflow = (bytes / PAGE_BYTES - 1) as u32;
     let mut page = Vec::with_capacity(bytes);
     page.extend_from_slice(&Header { number, kind, count: elements.len() as u16, overflow }.encode());
+
     let mut data_at = HEADER_BYTES + elements.len() * ELEMENT_BYTES;
     for Element { key, value } in elements {
         // The position of the key is counted from this header.
-        let (position, key_bytes) = ((data_at - page.len()) as u32, key.len() as u32);
+        let position = (data_at - page.len()) as u32;
+        let key_bytes = key.len() as u32;
         if kind == LEAF {
             for number in [flags, position, key_bytes, value.len() as u32] {
                 page.extend_from_slice(&number.to_le_bytes());
@@ -211,6 +226,7 @@ fn encode_page(number: u64, kind: u16, flags: u32, elements: &[Element], bytes: 
         }
         data_at += key.len();
     }
+
     for Element { key, value } in elements {
         page.extend_from_slice(key);
         if kind == LEAF {

@@ -6,6 +6,8 @@ use super::format::BLOCK_BYTES;
 
 /// The size of a huge page on Linux, on x86-64 and most of ARM.
 const HUGE_BYTES: usize = 2 << 20;
+/// A buffer of at least this size is in huge pages.
+const LARGE_BYTES_MIN: usize = HUGE_BYTES / 4;
 
 /// Zeroed bytes that begin at a multiple of [`BLOCK_BYTES`] in memory.
 ///
@@ -15,7 +17,9 @@ const HUGE_BYTES: usize = 2 << 20;
 #[derive(Debug)]
 pub(super) struct AlignedBuffer {
     memory: Memory,
+    /// The offset in `memory` of the first aligned byte.
     start: usize,
+    /// A multiple of the block size.
     length: usize,
 }
 
@@ -29,7 +33,7 @@ impl AlignedBuffer {
     /// `bytes` zeros, rounded up to whole blocks.
     pub fn zeroed(bytes: usize) -> AlignedBuffer {
         let length = bytes.next_multiple_of(BLOCK_BYTES);
-        let (memory, alignment) = if length < HUGE_BYTES / 4 {
+        let (memory, alignment) = if length < LARGE_BYTES_MIN {
             (Memory::Small(vec![0; length + BLOCK_BYTES]), BLOCK_BYTES)
         } else {
             (Memory::Large(map_huge(length)), HUGE_BYTES)
@@ -85,7 +89,7 @@ pub(super) struct TailBuffer {
     start: usize,
     /// The number of bytes in use.
     used: usize,
-    /// The number of bytes that have been written.
+    /// The number of bytes that have been written, at most `used`.
     written: usize,
 }
 
@@ -99,7 +103,9 @@ impl TailBuffer {
     /// Continues at offset `start` of another segment. Everything must have been written.
     pub fn go_on_at(&mut self, start: usize) {
         assert_eq!(self.waiting_bytes(), 0, "what waits belongs to the old segment");
-        (self.start, self.used, self.written) = (start, 0, 0);
+        self.start = start;
+        self.used = 0;
+        self.written = 0;
     }
 
     /// The offset of the next byte in the segment.
@@ -125,8 +131,8 @@ impl TailBuffer {
 
     /// The blocks to write, with zeros at the end, and their offset.
     pub fn blocks(&mut self) -> (&[u8], u64) {
-        let (used, whole) = (self.used, self.used.next_multiple_of(BLOCK_BYTES));
-        self.memory.bytes_mut()[used..whole].fill(0);
+        let whole = self.used.next_multiple_of(BLOCK_BYTES);
+        self.memory.bytes_mut()[self.used..whole].fill(0);
         (&self.memory.bytes()[..whole], self.start as u64)
     }
 
@@ -141,6 +147,7 @@ impl TailBuffer {
         } else {
             self.memory.bytes_mut().copy_within(whole..whole + rest, 0);
         }
+
         self.start += whole;
         self.used = rest;
         self.written = rest;

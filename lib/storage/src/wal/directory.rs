@@ -78,6 +78,7 @@ pub(super) fn read_start_into(file: &dyn File, bytes_max: usize, bytes: &mut Vec
         *bytes = vec![0; size];
     }
     bytes.truncate(size);
+
     let mut done = 0;
     while done < size {
         match file.read_at(&mut bytes[done..], done as u64) {
@@ -97,6 +98,7 @@ pub struct DiskDirectory {
     path: PathBuf,
     /// Holds the lock. The operating system releases it when the process ends for any reason.
     lock: fs::File,
+    /// Whether the file system accepts writes past the page cache.
     direct: bool,
 }
 
@@ -111,6 +113,7 @@ impl DiskDirectory {
     pub fn open(path: &Path) -> Result<DiskDirectory, LogError> {
         let shown = path.display();
         create_durably(path).map_err(LogError::io(format!("creating the log directory {shown}")))?;
+
         let lock = fs::OpenOptions::new()
             .write(true)
             .create(true)
@@ -124,6 +127,7 @@ impl DiskDirectory {
                 return Err(LogError::io(format!("locking the log directory {shown}"))(error));
             }
         }
+
         let direct = direct::works(&path.join(LOCK_NAME));
         Ok(DiskDirectory { path: path.to_owned(), lock, direct })
     }
@@ -149,7 +153,10 @@ impl Directory for DiskDirectory {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            names.extend(entry?.file_name().into_string());
+            // A name that is not UTF-8 is none of the log's.
+            if let Ok(name) = entry?.file_name().into_string() {
+                names.push(name);
+            }
         }
         Ok(names)
     }

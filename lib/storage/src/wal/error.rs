@@ -13,7 +13,7 @@ pub enum LogError {
     /// Another process, or another log of this process, holds the directory.
     #[error("the log directory {} is in use by another process; stop that process first", directory.display())]
     Locked {
-        /// The directory.
+        /// The path with which the log was opened.
         directory: PathBuf,
     },
     /// A segment has damage that no crash explains. No record of the log is returned.
@@ -37,7 +37,7 @@ pub enum LogError {
         file: String,
         /// Where the damage begins, in bytes.
         offset: u64,
-        /// The problem.
+        /// What is wrong with the file, as a clause of the message.
         reason: String,
     },
     /// A segment was written by another version of the format.
@@ -50,7 +50,7 @@ pub enum LogError {
         file: String,
         /// The version in the file.
         found: u32,
-        /// The version that is supported.
+        /// The only version that this program reads.
         supported: u32,
     },
     /// The directory or a file could not be read or prepared when the log was opened.
@@ -58,7 +58,7 @@ pub enum LogError {
     Io {
         /// The operation, with the file's name.
         operation: String,
-        /// The error.
+        /// What the operating system has reported.
         source: io::Error,
     },
     /// A record or a batch exceeds the limit. Nothing was appended.
@@ -66,7 +66,7 @@ pub enum LogError {
     TooLarge {
         /// The size of the record, or of the batch with its frames.
         bytes: usize,
-        /// The limit.
+        /// The limit for a record or for a batch, whichever was exceeded.
         bytes_max: usize,
     },
     /// The next segment could not be prepared, usually because the disk is full. Nothing was
@@ -74,7 +74,7 @@ pub enum LogError {
     /// is space.
     #[error("{}", describe_no_segment(source))]
     NoSegment {
-        /// The error.
+        /// What the operating system has reported.
         source: io::Error,
     },
     /// A write or a sync has failed, now or earlier. The log accepts nothing any more: stop the

@@ -5,11 +5,18 @@
 //! scanner are checked.
 
 use super::format::{
-    DATA_OFFSET, FrameKind, Framer, LogId, RecordNumber, SEGMENT_BYTES_MIN, SegmentHeader, frame_bytes,
+    DATA_OFFSET, FrameKind, Framer, LogId, RecordNumber, SECTOR_BYTES, SEGMENT_BYTES_MIN, SegmentHeader,
+    frame_bytes,
 };
 use super::scan::{Records, scan};
 
 const SEGMENT_BYTES: usize = 2 * SEGMENT_BYTES_MIN;
+/// The bytes of the input below this one append a record.
+const FIRST_MARK: u8 = 128;
+/// The byte of the input that ends the writing.
+const END_OF_WRITING: u8 = 255;
+/// The most operations that damage one segment.
+const DAMAGES_MAX: usize = 64;
 
 /// Writes records, damages the segment and scans it, as `input` says.
 ///
@@ -37,6 +44,7 @@ pub fn exercise_scanner(input: &[u8]) {
         input.next().filter(|byte| byte & 1 == 1).map(|byte| header.first.after(u64::from(byte) / 8));
     let _ = SegmentHeader::decode(&segment);
     let Ok(found) = scan(&segment, &header, continues_at) else { return };
+
     let mut records = Records::new(&header, found.next);
     let mut count = 0;
     while let Some((number, payload)) = records.next(&segment) {
@@ -54,14 +62,15 @@ fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u
     let framer = Framer::new(header.log_id, header.sequence);
     let mut segment = header.encode();
     let mut written: Vec<Vec<u8>> = Vec::new();
-    for operation in input.by_ref().take_while(|byte| *byte != 255) {
+    for operation in input.by_ref().take_while(|byte| *byte != END_OF_WRITING) {
         let index = written.len() as u32;
         let (kind, payload) = match operation {
-            0..128 => {
+            0..FIRST_MARK => {
                 (FrameKind::Record, vec![operation.wrapping_mul(37) ^ index as u8; usize::from(operation)])
             }
             _ => (FrameKind::Mark, header.first.after(u64::from(index)).0.to_le_bytes().to_vec()),
         };
+
         let offset = segment.len();
         if offset + frame_bytes(payload.len()) > SEGMENT_BYTES {
             break;
@@ -80,12 +89,13 @@ fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u
 /// Damages the segment. Each four bytes are an operation: set a byte, clear a sector, copy some
 /// bytes, or truncate the file.
 fn damage(segment: &mut Vec<u8>, input: &mut impl Iterator<Item = u8>) {
-    for _ in 0..64 {
+    for _ in 0..DAMAGES_MAX {
         let (Some(kind), Some(high), Some(low), Some(value)) =
             (input.next(), input.next(), input.next(), input.next())
         else {
             return;
         };
+
         let span = segment.len().saturating_sub(DATA_OFFSET);
         if span == 0 {
             return;
@@ -94,8 +104,8 @@ fn damage(segment: &mut Vec<u8>, input: &mut impl Iterator<Item = u8>) {
         match kind % 4 {
             0 => segment[at] = value,
             1 => {
-                let sector = at / 512 * 512;
-                let end = (sector + 512).min(segment.len());
+                let sector = at / SECTOR_BYTES * SECTOR_BYTES;
+                let end = (sector + SECTOR_BYTES).min(segment.len());
                 segment[sector..end].fill(value);
             }
             2 => {

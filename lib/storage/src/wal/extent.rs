@@ -32,9 +32,11 @@ pub(super) struct Extent {
 impl Extent {
     /// `None` if the file is missing, damaged or unreadable.
     pub fn read(directory: &dyn Directory) -> io::Result<Option<Extent>> {
-        match directory.open_to_read(EXTENT_NAME).and_then(|file| read_start(&*file, CONTENT_BYTES)) {
+        let read = directory.open_to_read(EXTENT_NAME).and_then(|file| read_start(&*file, CONTENT_BYTES));
+        match read {
+            Ok(bytes) => Ok(Extent::decode(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound || is_unusable(&error) => Ok(None),
-            bytes => Ok(Extent::decode(&bytes?)),
+            Err(error) => Err(error),
         }
     }
 
@@ -47,6 +49,7 @@ impl Extent {
             Err(error) if is_unusable(&error) => return Ok(()),
             file => file?,
         };
+
         let mut block = AlignedBuffer::zeroed(BLOCK_BYTES);
         block.bytes_mut()[..CONTENT_BYTES].copy_from_slice(&self.encode());
         write_blocks(&*file, block.bytes(), 0)?;
@@ -69,6 +72,7 @@ impl Extent {
             first: u64::from_le_bytes(*first),
             last: u64::from_le_bytes(*rest.first_chunk()?),
         };
+        // Encoding it again checks the checksum.
         (extent.encode() == bytes).then_some(extent)
     }
 }

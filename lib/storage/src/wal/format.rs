@@ -17,7 +17,7 @@ pub const FRAME_HEADER_BYTES: usize = 16;
 /// The alignment of frames.
 pub const FRAME_ALIGNMENT_BYTES: usize = 8;
 /// The size of a frame with a mark.
-pub const MARK_FRAME_BYTES: usize = FRAME_HEADER_BYTES + 8;
+pub const MARK_FRAME_BYTES: usize = FRAME_HEADER_BYTES + MARK_PAYLOAD_BYTES;
 /// The largest payload of a record.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
 /// The size of segments, unless a log's options give another.
@@ -35,7 +35,15 @@ pub(super) const END_RESERVE_BYTES: usize = SECTOR_BYTES + 3 * MARK_FRAME_BYTES;
 
 const MAGIC: [u8; 8] = *b"SYNODWAL";
 const HEADER_BYTES: usize = 64;
+/// The low bits of a frame's first word have the payload's length, and the others its kind.
 const LENGTH_BITS: u32 = 28;
+/// The payload of a mark is a record number.
+const MARK_PAYLOAD_BYTES: usize = 8;
+
+// The codes for the kinds of frames. Zero is not used, so zeros are never a valid frame.
+const RECORD_CODE: u32 = 1;
+const MARK_CODE: u32 = 2;
+const CLOSED_CODE: u32 = 3;
 
 /// The number of a record: 1 for the first of a log, and one more for each that follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -98,6 +106,7 @@ impl SegmentHeader {
         copy[48..56].copy_from_slice(&self.segment_bytes.to_le_bytes());
         let checksum = header_checksum(&copy);
         copy[12..16].copy_from_slice(&checksum.to_le_bytes());
+
         let mut area = vec![0u8; DATA_OFFSET];
         area[..HEADER_BYTES].copy_from_slice(&copy);
         area[BLOCK_BYTES..BLOCK_BYTES + HEADER_BYTES].copy_from_slice(&copy);
@@ -130,18 +139,19 @@ fn decode_copy(segment: &[u8], at: usize) -> Result<SegmentHeader, HeaderDamage>
     if version != FORMAT_VERSION {
         return Err(HeaderDamage::Version(version));
     }
+
     let header = SegmentHeader {
         log_id: LogId(u128::from_le_bytes(*copy[16..].first_chunk().expect("the header has 64 bytes"))),
         sequence: u64_at(copy, 32),
         first: RecordNumber(u64_at(copy, 40)),
         segment_bytes: u64_at(copy, 48),
     };
-    let sane = header.first.0 >= 1
-        && header.first.0 <= u64::MAX / 2
-        && (SEGMENT_BYTES_MIN as u64..=SEGMENT_BYTES_MAX as u64).contains(&header.segment_bytes);
-    if sane { Ok(header) } else { Err(HeaderDamage::Unreadable) }
+    let has_sane_first = (1..=u64::MAX / 2).contains(&header.first.0);
+    let has_sane_size = (SEGMENT_BYTES_MIN as u64..=SEGMENT_BYTES_MAX as u64).contains(&header.segment_bytes);
+    if has_sane_first && has_sane_size { Ok(header) } else { Err(HeaderDamage::Unreadable) }
 }
 
+/// Covers the whole header but for the four bytes of the checksum.
 fn header_checksum(copy: &[u8; HEADER_BYTES]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&copy[0..12]);
@@ -164,18 +174,17 @@ pub enum FrameKind {
 impl FrameKind {
     fn code(self) -> u32 {
         match self {
-            FrameKind::Record => 1,
-            FrameKind::Mark => 2,
-            FrameKind::Closed => 3,
+            FrameKind::Record => RECORD_CODE,
+            FrameKind::Mark => MARK_CODE,
+            FrameKind::Closed => CLOSED_CODE,
         }
     }
 
-    /// Zero is not used, so zeros are never a valid frame.
     fn from_code(code: u32) -> Option<FrameKind> {
         match code {
-            1 => Some(FrameKind::Record),
-            2 => Some(FrameKind::Mark),
-            3 => Some(FrameKind::Closed),
+            RECORD_CODE => Some(FrameKind::Record),
+            MARK_CODE => Some(FrameKind::Mark),
+            CLOSED_CODE => Some(FrameKind::Closed),
             _ => None,
         }
     }
@@ -184,7 +193,7 @@ impl FrameKind {
 /// A frame with valid checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// The kind.
+    /// Whether the payload is a record, or the record number of a mark.
     pub kind: FrameKind,
     /// The record's index in the segment; for marks, that of the next record.
     pub index: u32,
@@ -197,7 +206,7 @@ pub struct Frame<'a> {
 /// The content of a frame's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameOutline {
-    /// The kind.
+    /// Whether the payload is a record, or the record number of a mark.
     pub kind: FrameKind,
     /// The index, as in [`Frame`].
     pub index: u32,
@@ -225,6 +234,7 @@ pub enum FrameDamage {
 /// of the segment.
 #[derive(Clone, Debug)]
 pub struct Framer {
+    /// Has taken the id of the log and the sequence of the segment.
     seed: crc32fast::Hasher,
     /// Cloning this is faster than creating a hasher, which detects the features of the processor.
     empty: crc32fast::Hasher,
@@ -315,7 +325,7 @@ impl Framer {
         let kind = FrameKind::from_code(word >> LENGTH_BITS)?;
         let length = (word & ((1 << LENGTH_BITS) - 1)) as usize;
         let fits = length <= RECORD_BYTES_MAX && offset + FRAME_HEADER_BYTES + length <= segment_bytes;
-        let shaped = kind == FrameKind::Record || length == 8;
+        let shaped = kind == FrameKind::Record || length == MARK_PAYLOAD_BYTES;
         if !fits || !shaped || u32_at(bytes, 12) != self.header_checksum(offset, bytes) {
             return None;
         }

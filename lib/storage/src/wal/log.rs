@@ -82,12 +82,15 @@ pub struct Log {
     file: Box<dyn File>,
     framer: Framer,
     tail: TailBuffer,
+    /// The number that the next record gets.
     next: RecordNumber,
+    /// All records before this one are synced. It is at most `next`.
     durable_to: RecordNumber,
     /// The record number in the last mark of the segment, or in its header.
     marked_to: RecordNumber,
     /// Whether something was written since the last sync.
     unsynced: bool,
+    /// The first failure of a write or a sync. It is never cleared.
     failed: Option<Arc<str>>,
     /// Shared with [`Recovered`] while it exists.
     reading: Arc<()>,
@@ -99,6 +102,7 @@ pub struct Log {
 pub struct CheckedLog {
     directory: Arc<dyn Directory>,
     files: LogFiles,
+    /// The number after the last record.
     next: RecordNumber,
     /// Where the records of the last segment end.
     end: usize,
@@ -167,6 +171,7 @@ impl Log {
         };
         let first = files.headers.first().unwrap_or(&header).sequence;
         let extent = Extent { log_id: header.log_id, first, last: header.sequence };
+
         let mut pool = create_pool(directory.clone(), &options, &files, extent)?;
         let file = pool.prepare(header.sequence).map_err(|source| LogError::NoSegment { source })?;
         write_header(&*file, &header).map_err(|source| {
@@ -245,6 +250,7 @@ impl Log {
         if !self.fits(bytes) {
             self.roll()?;
         }
+
         if self.owes_mark() {
             self.push_mark(FrameKind::Mark);
         }
@@ -254,6 +260,7 @@ impl Log {
             self.push(FrameKind::Record, index, payload.as_ref());
             self.next = self.next.after(1);
         }
+
         if self.tail.waiting_bytes() >= WAITING_BYTES_MAX {
             self.write()?;
         }
@@ -266,7 +273,8 @@ impl Log {
     #[must_use]
     pub fn room_in_block(&self, bytes: usize) -> Option<usize> {
         let end = self.tail.end() + usize::from(self.owes_mark()) * MARK_FRAME_BYTES + bytes;
-        Some(end.next_multiple_of(BLOCK_BYTES) - end).filter(|room| self.fits(bytes + room))
+        let room = end.next_multiple_of(BLOCK_BYTES) - end;
+        self.fits(bytes + room).then_some(room)
     }
 
     /// Makes all records durable with one `fdatasync`. Returns the number of the next record.
@@ -320,8 +328,10 @@ impl Log {
         }
         let mut sequences = Vec::new();
         while self.segments.get(1).is_some_and(|second| second.first <= before) {
-            sequences.extend(self.segments.pop_front().map(|segment| segment.sequence));
+            let oldest = self.segments.pop_front().expect("there are two segments");
+            sequences.push(oldest.sequence);
         }
+
         if !sequences.is_empty() {
             self.pipeline.retire(sequences, self.segments[0].sequence);
         }
@@ -359,7 +369,7 @@ impl Log {
         self.segments.len()
     }
 
-    /// The log's options.
+    /// The options with which the log was opened.
     #[must_use]
     pub fn options(&self) -> &LogOptions {
         &self.options
@@ -371,7 +381,7 @@ impl Log {
         &self.preparation
     }
 
-    /// The log's directory.
+    /// The directory with the segments. The log keeps it, and so its lock, until it is dropped.
     #[must_use]
     pub fn directory(&self) -> &Arc<dyn Directory> {
         &self.directory
@@ -401,6 +411,7 @@ impl Log {
             }
             batch_bytes += frame_bytes(bytes);
         }
+
         let bytes_max = self.options.batch_bytes_max();
         if batch_bytes > bytes_max {
             return Err(LogError::TooLarge { bytes: batch_bytes, bytes_max });
@@ -448,10 +459,12 @@ impl Log {
         let file = self.pipeline.take(sequence).map_err(|source| LogError::NoSegment { source })?;
         self.write()?;
         self.sync_file()?;
+
         let segment_bytes = self.options.segment_bytes as u64;
         let header = SegmentHeader { sequence, first: self.next, segment_bytes, ..*self.active() };
         let begun = write_header(&*file, &header);
         self.fatal_if("beginning the segment after", begun)?;
+
         self.segments.push_back(header);
         self.file = file;
         self.framer = Framer::new(header.log_id, sequence);
@@ -497,41 +510,16 @@ fn write_header(file: &dyn File, header: &SegmentHeader) -> io::Result<()> {
     file.sync()
 }
 
-/// Finds the files that can become segments, and removes the others. Unused segments are renamed
-/// first, so that none remains between segments in use.
+/// Makes the pool of segments from the files that are not in use.
 fn create_pool(
     directory: Arc<dyn Directory>,
     options: &LogOptions,
     files: &LogFiles,
     extent: Extent,
 ) -> Result<SegmentPool, LogError> {
-    let tidy = LogError::io("tidying the log directory");
-    let gather = || -> io::Result<Vec<String>> {
-        let mut spares = Vec::new();
-        if files.preparing {
-            directory.remove(PREPARING_NAME)?;
-        }
-        for sequence in &files.later {
-            directory.rename(&segment_name(*sequence), &leftover_name(*sequence))?;
-            // They are recognized only as long as the unused segments and the extent stay.
-            directory.sync()?;
-        }
-        for sequence in &files.unused {
-            directory.rename(&segment_name(*sequence), &spare_name(*sequence))?;
-        }
-        // A copy of the directory may have a file under both names.
-        for sequence in files.spares.iter().chain(&files.unused).collect::<BTreeSet<_>>() {
-            let name = spare_name(*sequence);
-            let whole = directory.open_to_read(&name)?.size()? == options.segment_bytes as u64;
-            if whole && spares.len() < options.spares_max.max(1) {
-                spares.push(name);
-            } else {
-                directory.remove(&name)?;
-            }
-        }
-        Ok(spares)
-    };
-    let spares = gather().map_err(tidy)?;
+    let spares =
+        gather_spares(&*directory, options, files).map_err(LogError::io("tidying the log directory"))?;
+
     let stop = Arc::new(AtomicBool::new(false));
     Ok(SegmentPool {
         directory,
@@ -543,6 +531,39 @@ fn create_pool(
         stop,
         progress: Arc::default(),
     })
+}
+
+/// Finds the files that can become segments, and removes the others. Unused segments are renamed
+/// first, so that none remains between segments in use.
+fn gather_spares(
+    directory: &dyn Directory,
+    options: &LogOptions,
+    files: &LogFiles,
+) -> io::Result<Vec<String>> {
+    if files.preparing {
+        directory.remove(PREPARING_NAME)?;
+    }
+    for sequence in &files.later {
+        directory.rename(&segment_name(*sequence), &leftover_name(*sequence))?;
+        // They are recognized only as long as the unused segments and the extent stay.
+        directory.sync()?;
+    }
+    for sequence in &files.unused {
+        directory.rename(&segment_name(*sequence), &spare_name(*sequence))?;
+    }
+
+    let mut spares = Vec::new();
+    // A copy of the directory may have a file under both names.
+    for sequence in files.spares.iter().chain(&files.unused).collect::<BTreeSet<_>>() {
+        let name = spare_name(*sequence);
+        let whole = directory.open_to_read(&name)?.size()? == options.segment_bytes as u64;
+        if whole && spares.len() < options.spares_max.max(1) {
+            spares.push(name);
+        } else {
+            directory.remove(&name)?;
+        }
+    }
+    Ok(spares)
 }
 
 /// A random identity. The standard library's only source of randomness is the seed of its hash

@@ -38,6 +38,7 @@ pub struct Recovered {
     first: RecordNumber,
     next: RecordNumber,
     torn: Option<TornTail>,
+    /// Whether the last segment ends with the mark of a regular close.
     clean: bool,
     leftovers: Vec<String>,
     /// Shared with the log, which counts the references.
@@ -108,6 +109,7 @@ impl Recovered {
             leftovers: later.iter().copied().map(leftover_name).collect(),
             _reading: reading,
         };
+
         let Some(header) = headers.last() else { return Ok((recovered, DATA_OFFSET)) };
         let found = load(&*recovered.directory, header, None, &mut recovered.buffer)?;
         let file = segment_name(header.sequence);
@@ -158,11 +160,13 @@ fn load(
         .open_to_read(&file)
         .and_then(|opened| read_start_into(&*opened, SEGMENT_BYTES_MAX, bytes))
         .map_err(LogError::io(format!("reading {file}")))?;
+
     if continues_at.is_none() && bytes.len() as u64 != header.segment_bytes {
         let reason =
             format!("the last segment has {} bytes instead of {}", bytes.len(), header.segment_bytes);
         return Err(LogError::Unusable { file, offset: bytes.len() as u64, reason });
     }
+
     scan(bytes, header, continues_at).map_err(|Corruption { offset, record, evidence }| LogError::Corrupt {
         file,
         offset,
@@ -188,6 +192,7 @@ pub(super) struct LogFiles {
     pub preparing: bool,
     /// The highest sequence number in any name; 0 in an empty directory.
     pub highest: u64,
+    /// What the file `EXTENT` says; `None` if it is missing or damaged.
     pub extent: Option<Extent>,
 }
 
@@ -214,6 +219,7 @@ impl LogFiles {
         let highest = segments.last().max(spares.last()).copied().unwrap_or(0);
         let preparing = names.iter().any(|name| name == PREPARING_NAME);
         let mut files = LogFiles { spares, highest, preparing, ..LogFiles::default() };
+
         files.extent = Extent::read(directory).map_err(LogError::io(format!("reading {EXTENT_NAME}")))?;
         if let Some(extent) = files.extent {
             files.take_leftovers(directory, &extent, &mut segments);
@@ -223,17 +229,23 @@ impl LogFiles {
 
     /// Takes the segments that are outside the extent, as far as it can be trusted.
     fn take_leftovers(&mut self, directory: &dyn Directory, extent: &Extent, segments: &mut Vec<u64>) {
-        let within = segments.iter().rev().filter(|sequence| (extent.first..=extent.last).contains(sequence));
-        let newest = within.copied().find_map(|sequence| header_of(directory, sequence));
-        let Some(newest) = newest.filter(|header| header.log_id == extent.log_id) else { return };
+        let mut within =
+            segments.iter().rev().filter(|sequence| (extent.first..=extent.last).contains(sequence));
+        let Some(newest) = within.find_map(|sequence| header_of(directory, *sequence)) else { return };
+        if newest.log_id != extent.log_id {
+            return;
+        }
         self.unused.extend(segments.extract_if(.., |sequence| *sequence < extent.first));
+
+        let has_later = segments.last().is_some_and(|last| *last > extent.last);
+        if !has_later {
+            return;
+        }
         // Only a segment that was not cut can be loaded as the last one.
-        let is_end = |found: Scan| {
-            if newest.sequence == extent.last { found.closed } else { segments.contains(&extent.last) }
-        };
-        if segments.last() > Some(&extent.last)
-            && load(directory, &newest, None, &mut Vec::new()).is_ok_and(is_end)
-        {
+        let Ok(found) = load(directory, &newest, None, &mut Vec::new()) else { return };
+        let is_end =
+            if newest.sequence == extent.last { found.closed } else { segments.contains(&extent.last) };
+        if is_end {
             self.later.extend(segments.extract_if(.., |sequence| *sequence > extent.last));
         }
     }
@@ -245,10 +257,14 @@ impl LogFiles {
             Some(previous) => load(directory, previous, Some(next.first), &mut Vec::new()).is_ok(),
             None => next.first == RecordNumber::FIRST,
         };
+        if fits {
+            return Ok(());
+        }
         let reason = "its header is unreadable, but a later segment was written".into();
-        if fits { Ok(()) } else { Err(LogError::Unusable { file: segment_name(skipped), offset: 0, reason }) }
+        Err(LogError::Unusable { file: segment_name(skipped), offset: 0, reason })
     }
 
+    /// Adds the next segment to those in use, or to the unused ones if it was never begun.
     pub fn add(&mut self, directory: &dyn Directory, sequence: u64) -> Result<(), LogError> {
         let file = segment_name(sequence);
         let start = directory
@@ -257,6 +273,7 @@ impl LogFiles {
             .map_err(LogError::io(format!("reading {file}")))?;
         let unusable =
             |offset, reason: &str| LogError::Unusable { file: file.clone(), offset, reason: reason.into() };
+
         match SegmentHeader::decode(&start) {
             Ok(header) if header.sequence == sequence => {
                 if let Some(previous) = self.headers.last() {
@@ -280,6 +297,7 @@ impl LogFiles {
             }
             Ok(_) | Err(HeaderDamage::Unreadable) => {}
         }
+
         if start.len() < DATA_OFFSET + BLOCK_BYTES {
             return Err(unusable(start.len() as u64, "it is shorter than any segment"));
         }

@@ -42,8 +42,8 @@ impl Remains {
         Remains::read_with(directory, false)
     }
 
-    /// The same, with the records that [`correct_flipped_bits`] restores. That is less certain than
-    /// a checksum that matches, so prefer another copy.
+    /// Like [`Remains::read`], but with the records that [`correct_flipped_bits`] restores. That is
+    /// less certain than a checksum that matches, so prefer another copy.
     ///
     /// # Errors
     /// As [`Remains::read`].
@@ -55,6 +55,7 @@ impl Remains {
         let (mut files, mut segments) = LogFiles::list(directory)?;
         // The extent may be of a later time than the segments, and these may still be needed.
         segments.splice(..0, files.unused.drain(..));
+
         let mut remains = Remains::default();
         let mut headers = Vec::new();
         for &sequence in &segments {
@@ -63,10 +64,12 @@ impl Remains {
                 Err(error) => remains.note_error(sequence, error),
             }
         }
+
         if headers.windows(2).any(|pair| pair[0].log_id != pair[1].log_id) {
             // The records of another log must never count, and only the extent knows which it is.
             headers.retain(|header| files.extent.is_some_and(|extent| extent.log_id == header.log_id));
         }
+
         let mut bytes = Vec::new();
         for (place, header) in headers.iter().enumerate() {
             let file = segment_name(header.sequence);
@@ -78,6 +81,7 @@ impl Remains {
             if let Some(error) = bad_sector {
                 remains.note_error(header.sequence, error);
             }
+
             let continues_at = headers.get(place + 1).map(|next| next.first);
             if corrects {
                 correct_flipped_bits(&mut bytes, header, continues_at);
@@ -86,13 +90,15 @@ impl Remains {
             remains.records.retain(|(number, _)| *number < header.first);
             let copy = |(number, payload)| (number, Bytes::copy_from_slice(&bytes[payload]));
             remains.records.extend(found.records.into_iter().map(copy));
+
             // An opening cuts a segment behind its records, when it has begun a later one.
             let is_whole = bytes.len() as u64 == header.segment_bytes;
             let end = found
                 .end
                 .filter(|end| is_whole || (!end.torn && bytes.len() > end.end.next_multiple_of(BLOCK_BYTES)));
-            remains.next = end.filter(|_| is_read).map(|end| end.next);
+            remains.next = if is_read { end.map(|end| end.next) } else { None };
         }
+
         let last = headers.last().map_or(0, |header| header.sequence);
         files.headers = headers;
         for sequence in segments.into_iter().filter(|sequence| *sequence > last) {
@@ -126,9 +132,10 @@ fn read_around_bad_sectors(file: &dyn File, bytes: &mut Vec<u8>) -> io::Result<O
         read => return read.map(|()| None),
     };
     for (offset, block) in (0..).step_by(BLOCK_BYTES).zip(bytes.chunks_mut(BLOCK_BYTES)) {
-        let read = file
-            .read_at(block, offset)
-            .or_else(|error| if is_bad_sector(&error) { Ok(0) } else { Err(error) })?;
+        let read = match file.read_at(block, offset) {
+            Err(error) if is_bad_sector(&error) => 0,
+            read => read?,
+        };
         block[read..].fill(0);
     }
     Ok(Some(first_error))
@@ -150,26 +157,35 @@ pub fn replace_damaged<P: AsRef<[u8]>>(
     let sequence = files.highest.max(files.extent.map_or(0, |extent| extent.last)) + 1;
     let header = SegmentHeader { log_id: random_log_id(), sequence, first, segment_bytes: 0 };
     let segment = closed_segment(header, payloads)?;
-    let replace = || -> io::Result<Vec<String>> {
-        let mut old = Vec::from_iter(directory.list()?.iter().filter_map(|name| sequence_of(name, "wal")));
-        old.sort_unstable();
-        let file = directory.create(PREPARING_NAME)?;
-        write_blocks(&*file, segment.bytes(), 0)?;
-        file.sync()?;
-        directory.rename(PREPARING_NAME, &segment_name(sequence))?;
-        directory.sync()?;
-        // From here on the new segment counts. The extent includes the old ones, or an opening
-        // would recycle them.
-        Extent { log_id: header.log_id, first: 0, last: sequence }.write(directory)?;
-        directory.sync()?;
-        let kept = Vec::from_iter(old.iter().map(|sequence| format!("{sequence:016x}.damaged")));
-        for (sequence, name) in old.iter().zip(&kept) {
-            directory.rename(&segment_name(*sequence), name)?;
-        }
-        directory.sync()?;
-        Ok(kept)
-    };
-    replace().map_err(LogError::io("replacing the damaged log"))
+    put_in_place(directory, &header, &segment).map_err(LogError::io("replacing the damaged log"))
+}
+
+/// Makes `segment` the only one of the log. Returns the new names of the others.
+fn put_in_place(
+    directory: &dyn Directory,
+    header: &SegmentHeader,
+    segment: &AlignedBuffer,
+) -> io::Result<Vec<String>> {
+    let mut old = Vec::from_iter(directory.list()?.iter().filter_map(|name| sequence_of(name, "wal")));
+    old.sort_unstable();
+
+    let file = directory.create(PREPARING_NAME)?;
+    write_blocks(&*file, segment.bytes(), 0)?;
+    file.sync()?;
+    directory.rename(PREPARING_NAME, &segment_name(header.sequence))?;
+    directory.sync()?;
+
+    // From here on the new segment counts. The extent includes the old ones, or an opening would
+    // recycle them.
+    Extent { log_id: header.log_id, first: 0, last: header.sequence }.write(directory)?;
+    directory.sync()?;
+
+    let kept = Vec::from_iter(old.iter().map(|sequence| format!("{sequence:016x}.damaged")));
+    for (sequence, name) in old.iter().zip(&kept) {
+        directory.rename(&segment_name(*sequence), name)?;
+    }
+    directory.sync()?;
+    Ok(kept)
 }
 
 /// A segment that is just large enough for these records.
@@ -179,22 +195,26 @@ fn closed_segment<P: AsRef<[u8]>>(
 ) -> Result<AlignedBuffer, LogError> {
     let next = header.first.after(payloads.len() as u64).0.to_le_bytes();
     let records = payloads.iter().map(|payload| (FrameKind::Record, payload.as_ref()));
-    let (framer, mut bytes) = (Framer::new(header.log_id, header.sequence), header.encode());
+    let framer = Framer::new(header.log_id, header.sequence);
+    let mut bytes = header.encode();
     for (index, (kind, payload)) in (0..).zip(records.chain([(FrameKind::Closed, &next[..])])) {
         let end = bytes.len() + frame_bytes(payload.len());
-        for (bytes, bytes_max) in [(payload.len(), RECORD_BYTES_MAX), (end, SEGMENT_BYTES_MAX)] {
-            if bytes > bytes_max {
-                return Err(LogError::TooLarge { bytes, bytes_max });
-            }
+        if payload.len() > RECORD_BYTES_MAX {
+            return Err(LogError::TooLarge { bytes: payload.len(), bytes_max: RECORD_BYTES_MAX });
+        }
+        if end > SEGMENT_BYTES_MAX {
+            return Err(LogError::TooLarge { bytes: end, bytes_max: SEGMENT_BYTES_MAX });
         }
         bytes.extend(framer.header(bytes.len(), kind, index, payload));
         bytes.extend(payload);
         bytes.resize(end, 0);
     }
+
     let mut segment = AlignedBuffer::zeroed(bytes.len().next_multiple_of(BLOCK_BYTES).max(SEGMENT_BYTES_MIN));
+    segment.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
+    // Only now the size is known, so the header is written once more.
     header.segment_bytes = segment.bytes().len() as u64;
-    for part in [bytes, header.encode()] {
-        segment.bytes_mut()[..part.len()].copy_from_slice(&part);
-    }
+    let header_blocks = header.encode();
+    segment.bytes_mut()[..header_blocks.len()].copy_from_slice(&header_blocks);
     Ok(segment)
 }

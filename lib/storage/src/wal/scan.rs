@@ -82,7 +82,7 @@ pub fn scan(
     header: &SegmentHeader,
     continues_at: Option<RecordNumber>,
 ) -> Result<Scan, Corruption> {
-    scan_from(bytes, header, (DATA_OFFSET, 0), continues_at)
+    scan_from(bytes, header, FramePlace::FIRST, continues_at)
 }
 
 /// The records of a segment that may be damaged.
@@ -105,23 +105,28 @@ pub fn sound_records(
     continues_at: Option<RecordNumber>,
 ) -> SoundRecords {
     let framer = Framer::new(header.log_id, header.sequence);
-    let (mut found, mut start) = (SoundRecords::default(), Some((DATA_OFFSET, 0)));
-    while let Some((offset, index)) = start.take() {
-        let scanned = scan_from(bytes, header, (offset, index), continues_at);
-        let until = scanned.as_ref().map_or_else(|damage| damage.record, |end| end.next);
+    let mut found = SoundRecords::default();
+    let mut next_start = Some(FramePlace::FIRST);
+    while let Some(start) = next_start.take() {
+        let scanned = scan_from(bytes, header, start, continues_at);
+        let until = match &scanned {
+            Ok(end) => end.next,
+            Err(damage) => damage.record,
+        };
         let mut records =
-            Records { next: header.first.after(index.into()), offset, ..Records::new(header, until) };
+            Records { next: start.number(header), offset: start.offset, ..Records::new(header, until) };
         while let Some((number, payload)) = records.next(bytes) {
             let begin = payload.as_ptr().addr() - bytes.as_ptr().addr();
             found.records.push((number, begin..begin + payload.len()));
         }
+
         match scanned {
             Ok(end) => found.end = Some(end),
             Err(damage) => {
                 let behind = (damage.offset as usize..bytes.len()).step_by(FRAME_ALIGNMENT_BYTES).skip(1);
-                start = behind
-                    .filter_map(|offset| Some((offset, framer.decode(bytes, offset).ok()?.index)))
-                    .find(|(_, index)| header.first.after((*index).into()) >= until);
+                next_start = behind
+                    .filter_map(|offset| FramePlace::of_sound_frame(&framer, bytes, offset))
+                    .find(|place| place.number(header) >= until);
                 found.damage.get_or_insert(damage);
             }
         }
@@ -135,32 +140,59 @@ pub fn sound_records(
 /// bits. Frames with a sector of zeros, which is the usual other damage, are left as they are.
 pub fn correct_flipped_bits(bytes: &mut [u8], header: &SegmentHeader, continues_at: Option<RecordNumber>) {
     let framer = Framer::new(header.log_id, header.sequence);
-    let mut start = (DATA_OFFSET, 0);
+    let mut start = FramePlace::FIRST;
     while let Err(Corruption { offset, record, .. }) = scan_from(bytes, header, start, continues_at) {
-        start = (offset as usize, (record.0 - header.first.0) as u32);
-        let Err(damage) = framer.decode(bytes, start.0) else { return };
+        start = FramePlace { offset: offset as usize, index: (record.0 - header.first.0) as u32 };
+        let Err(damage) = framer.decode(bytes, start.offset) else { return };
         if let FrameDamage::Payload { start, end, .. } = damage
             && let Some(sectors) = bytes.get(start.next_multiple_of(SECTOR_BYTES)..end)
             && sectors.as_chunks::<SECTOR_BYTES>().0.contains(&[0; SECTOR_BYTES])
         {
             return;
         }
-        let Some(Evidence::FlippedBit { byte, bit }) = flipped_bit(bytes, &framer, start.0, damage) else {
+        let Some(Evidence::FlippedBit { byte, bit }) = flipped_bit(bytes, &framer, start.offset, damage)
+        else {
             return;
         };
         bytes[byte as usize] ^= 1 << bit;
     }
 }
 
-/// Scans from the frame at the offset `end` on, which has this `index`.
+/// Where a frame is in its segment.
+#[derive(Clone, Copy)]
+struct FramePlace {
+    offset: usize,
+    /// The number of records before it.
+    index: u32,
+}
+
+impl FramePlace {
+    const FIRST: FramePlace = FramePlace { offset: DATA_OFFSET, index: 0 };
+
+    /// `None` if there is no valid frame at `offset`.
+    fn of_sound_frame(framer: &Framer, bytes: &[u8], offset: usize) -> Option<FramePlace> {
+        let frame = framer.decode(bytes, offset).ok()?;
+        Some(FramePlace { offset, index: frame.index })
+    }
+
+    /// The number of the first record from this place on.
+    fn number(self, header: &SegmentHeader) -> RecordNumber {
+        header.first.after(self.index.into())
+    }
+}
+
+/// Scans from the frame at `start` on.
 fn scan_from(
     bytes: &[u8],
     header: &SegmentHeader,
-    (end, mut index): (usize, u32),
+    start: FramePlace,
     continues_at: Option<RecordNumber>,
 ) -> Result<Scan, Corruption> {
-    let (framer, next) = (Framer::new(header.log_id, header.sequence), header.first.after(index.into()));
-    let mut state = Scan { next, end, durable_to: header.first, closed: false, torn: false };
+    let framer = Framer::new(header.log_id, header.sequence);
+    let mut index = start.index;
+    let next = start.number(header);
+    let mut state = Scan { next, end: start.offset, durable_to: header.first, closed: false, torn: false };
+
     let corrupt =
         |state: &Scan, evidence| Corruption { offset: state.end as u64, record: state.next, evidence };
     loop {
@@ -171,6 +203,7 @@ fn scan_from(
             Ok(frame) => frame,
             Err(damage) => return judge(bytes, header, &framer, state, damage, continues_at),
         };
+
         if frame.index != index {
             return Err(corrupt(&state, Evidence::OutOfOrder { expected: index, found: frame.index }));
         }
@@ -190,6 +223,7 @@ fn scan_from(
         }
         state.end = frame.end;
     }
+
     match continues_at {
         Some(first) if state.next < first => Err(corrupt(&state, Evidence::LaterSegment { first })),
         _ => Ok(state),

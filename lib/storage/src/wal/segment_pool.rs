@@ -54,7 +54,10 @@ pub(super) fn leftover_name(sequence: u64) -> String {
 pub(super) fn sequence_of(name: &str, extension: &str) -> Option<u64> {
     let digits = name.strip_suffix(extension)?.strip_suffix('.')?;
     let plain = digits.len() == 16 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    plain.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
+    if !plain {
+        return None;
+    }
+    u64::from_str_radix(digits, 16).ok()
 }
 
 /// The segment files that are not in use.
@@ -86,23 +89,29 @@ impl SegmentPool {
                 PREPARING_NAME.to_owned()
             }
         };
+
         self.extent.last = sequence;
         self.extent.write(&*self.directory)?;
         if source != name {
             self.directory.rename(&source, &name)?;
         }
-        match retired {
-            Some(_) => drop(self.retiring.pop_front()),
-            None => self.spares.retain(|spare| *spare != source),
+
+        if retired.is_some() {
+            self.retiring.pop_front();
+        } else {
+            self.spares.retain(|spare| *spare != source);
         }
+
         self.directory.sync()?;
         self.directory.open_to_write(&name)
     }
 
     /// The only retired segment, if it has the right size to be reused.
     fn reusable_segment(&self) -> Option<String> {
-        let sequence = self.retiring.front().filter(|_| self.retiring.len() == 1)?;
-        let name = segment_name(*sequence);
+        if self.retiring.len() != 1 {
+            return None;
+        }
+        let name = segment_name(self.retiring[0]);
         let size = self.directory.open_to_read(&name).and_then(|file| file.size()).ok()?;
         (size == self.segment_bytes).then_some(name)
     }
@@ -156,7 +165,8 @@ impl SegmentPool {
     }
 
     fn retire_one(&mut self, sequence: u64) -> io::Result<()> {
-        let (name, spare) = (segment_name(sequence), spare_name(sequence));
+        let name = segment_name(sequence);
+        let spare = spare_name(sequence);
         let whole = match self.directory.open_to_read(&name) {
             // An earlier attempt has removed the name, and could not make that durable.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return self.directory.sync(),
@@ -172,6 +182,7 @@ impl SegmentPool {
     }
 }
 
+/// Work for the thread that prepares segments.
 pub(super) enum Task {
     Prepare(u64),
     Retire { sequences: Vec<u64>, first: u64 },
@@ -182,10 +193,12 @@ pub(super) enum Task {
 pub(super) enum SegmentPipeline {
     /// A thread does the work.
     Background {
+        /// Dropping the sender ends the thread.
         tasks: Option<mpsc::Sender<Task>>,
         prepared: mpsc::Receiver<io::Result<Box<dyn File>>>,
         stop: Arc<AtomicBool>,
         thread: Option<thread::JoinHandle<()>>,
+        /// Whether a segment was asked for, and has not been received yet.
         requested: bool,
     },
     /// The caller's thread does the work. This is slower, but deterministic.
@@ -198,9 +211,11 @@ impl SegmentPipeline {
         if !background {
             return Ok(SegmentPipeline::Inline { pool, prepared: None });
         }
+
         let (tasks, incoming) = mpsc::channel();
         let (outgoing, prepared) = mpsc::channel();
         let stop = pool.stop.clone();
+
         let thread = thread::Builder::new().name("synod-wal".into()).spawn(move || {
             for task in incoming {
                 pool.progress.set_work(true);
@@ -217,6 +232,7 @@ impl SegmentPipeline {
             }
             pool.retire(0);
         })?;
+
         Ok(SegmentPipeline::Background {
             tasks: Some(tasks),
             prepared,
