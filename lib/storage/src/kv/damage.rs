@@ -48,7 +48,7 @@ pub enum Blocks {
     Suspect,
     /// Some are lost, and [`Kv::excise`](super::Kv::excise) removes them.
     Lost,
-    /// The same, but its last attempt has found too little free space.
+    /// Some are lost, and the last attempt to remove them has found too little free space.
     LostWithoutRoom,
 }
 
@@ -69,8 +69,10 @@ pub(super) fn name_value(error: KvError, space: Space, key: &[u8]) -> KvError {
 
 /// The words for the value of an entry. The keys of the history begin with their revision.
 pub(crate) fn describe_value(space: Space, key: &[u8]) -> String {
-    match key.first_chunk().filter(|_| space != Space::Current) {
-        Some(revision) => format!("a value of revision {}", i64::from_be_bytes(*revision)),
-        None => format!("the value of \"{}\"", key.escape_ascii()),
+    match key.first_chunk() {
+        Some(revision) if space != Space::Current => {
+            format!("a value of revision {}", i64::from_be_bytes(*revision))
+        }
+        _ => format!("the value of \"{}\"", key.escape_ascii()),
     }
 }

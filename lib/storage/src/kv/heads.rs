@@ -11,7 +11,7 @@ use super::{Direction, Entry, KvError, Reader, Space, Span};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Head {
-    /// The beginning.
+    /// The part of the value that is stored with the key.
     pub bytes: Bytes,
     /// The length of the rest in bytes.
     pub omitted_bytes: usize,

@@ -20,7 +20,9 @@ use super::{
 /// The engine. A clone is independent, and has the same content and pending batches.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryKv {
+    /// What readers see.
     live: MemorySnapshot,
+    /// What a crash returns to.
     persisted: MemorySnapshot,
     /// Written since, oldest first.
     pending: VecDeque<Batch>,
@@ -75,7 +77,11 @@ impl MemoryKv {
 
     fn value_fault(&self, space: Space, key: &Bytes) -> Option<Fault> {
         let value = self.live.spaces[space as usize].get(key)?;
-        let split = self.layout?(space, key, value).filter(|split| split.head_bytes < value.len())?;
+        let layout = self.layout?;
+        let split = layout(space, key, value)?;
+        if split.head_bytes >= value.len() {
+            return None;
+        }
         Some(Fault::value(space, key.clone(), split.head_bytes))
     }
 
@@ -104,7 +110,9 @@ impl MemoryKv {
     /// Finds all damage, as a scrubber does. Returns whether there is any.
     #[doc(hidden)]
     pub fn scrub(&self) -> bool {
-        self.live.faults.iter().for_each(|fault| drop(fault.meet()));
+        for fault in &self.live.faults {
+            fault.meet();
+        }
         !self.live.faults.is_empty()
     }
 
@@ -142,7 +150,8 @@ impl Kv for MemoryKv {
     }
 
     fn persist(&mut self) -> Result<(), KvError> {
-        if std::mem::take(&mut self.are_originals_released) {
+        if self.are_originals_released {
+            self.are_originals_released = false;
             self.originals.clear();
         }
         self.persisted = self.live.clone();
@@ -151,7 +160,8 @@ impl Kv for MemoryKv {
     }
 
     fn begin_persist(&mut self) -> Result<u64, KvError> {
-        self.persist().map(|()| 0)
+        self.persist()?;
+        Ok(0)
     }
 
     fn persisted(&mut self) -> Result<u64, KvError> {
@@ -177,8 +187,7 @@ impl Kv for MemoryKv {
     }
 
     fn take_findings(&mut self) -> Findings {
-        let (values, blocks): (Vec<_>, Vec<_>) =
-            self.live.faults.iter().partition(|it| it.head_bytes.is_some());
+        let (values, blocks): (Vec<_>, Vec<_>) = self.live.faults.iter().partition(|fault| fault.is_value());
         let values = values.into_iter().filter(|fault| fault.take_found());
         Findings {
             values: values.map(|fault| (fault.space, fault.span.start.clone())).collect(),
@@ -191,22 +200,25 @@ impl Kv for MemoryKv {
         if !self.originals.is_empty() || self.live.faults.iter().any(|fault| fault.may_pass) {
             self.originals.push_front(self.live.clone());
         }
-        let lost = Vec::from_iter(self.live.faults.extract_if(.., |fault| fault.head_bytes.is_none()));
+
+        let lost = Vec::from_iter(self.live.faults.extract_if(.., |fault| fault.is_block()));
         for fault in &lost {
-            for (key, _) in
-                self.live.spaces[fault.space as usize].scan(fault.span.clone(), Direction::Forward)
-            {
+            let entries = self.live.spaces[fault.space as usize].scan(fault.span.clone(), Direction::Forward);
+            for (key, _) in entries {
                 if fault.hits(fault.space, &key) {
                     self.live.set(fault.space, key, None);
                 }
             }
         }
-        self.live.apply(&record(&Vec::from_iter(lost.into_iter().map(|fault| (fault.space, fault.span)))));
+
+        let spans = Vec::from_iter(lost.into_iter().map(|fault| (fault.space, fault.span)));
+        self.live.apply(&record(&spans));
         self.persist()
     }
 
     fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<bool, KvError> {
-        self.excise(record).map(|()| true)
+        self.excise(record)?;
+        Ok(true)
     }
 
     fn originals(&self) -> usize {
@@ -271,7 +283,8 @@ impl MemorySnapshot {
     }
 
     pub(crate) fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
-        self.faults.retain(|fault| fault.head_bytes.is_none() || !fault.hits(space, &key));
+        // A new entry replaces a damaged value, but only hides a part of a damaged block.
+        self.faults.retain(|fault| fault.is_block() || !fault.hits(space, &key));
         for fault in self.faults.iter_mut().filter(|fault| fault.hits(space, &key)) {
             fault.newer.insert(key.clone(), None);
         }
@@ -295,15 +308,15 @@ impl MemorySnapshot {
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         let mut met = None;
-        for fault in self.faults.iter().filter(|fault| fault.space == space && fault.head_bytes.is_none()) {
+        for fault in self.faults.iter().filter(|fault| fault.space == space && fault.is_block()) {
             if !span.is_empty() && fault.span.overlaps(&span) {
-                (span, met) = (before(span, &fault.span, direction), Some(fault));
+                span = before(span, &fault.span, direction);
+                met = Some(fault);
             }
         }
-        self.spaces[space as usize]
-            .scan(span, direction)
-            .map(Ok)
-            .chain(met.into_iter().map(|it| Err(it.meet())))
+        // The fault counts as found only if the scan gets that far.
+        let error = met.into_iter().map(|fault| Err(fault.meet()));
+        self.spaces[space as usize].scan(span, direction).map(Ok).chain(error)
     }
 }
 
@@ -316,7 +329,7 @@ impl Reader for MemorySnapshot {
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        match self.faults.iter().find(|fault| fault.head_bytes.is_none() && fault.hits(space, key)) {
+        match self.faults.iter().find(|fault| fault.is_block() && fault.hits(space, key)) {
             Some(fault) => Err(fault.meet()),
             None => {
                 Ok(self.spaces[space as usize].get(key).map(|value| self.head(space, key, value.clone())))
@@ -332,7 +345,10 @@ impl Reader for MemorySnapshot {
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
         self.entries(space, span, direction).map(move |entry| {
             let (key, value) = entry?;
-            self.faults.iter().find(|it| it.hits(space, &key)).map_or(Ok((key, value)), |it| Err(it.meet()))
+            match self.faults.iter().find(|fault| fault.hits(space, &key)) {
+                Some(fault) => Err(fault.meet()),
+                None => Ok((key, value)),
+            }
         })
     }
 

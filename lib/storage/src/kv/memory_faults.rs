@@ -45,6 +45,14 @@ impl Fault {
         Self { head_bytes: Some(head_bytes), ..Self::block(space, span) }
     }
 
+    pub fn is_block(&self) -> bool {
+        self.head_bytes.is_none()
+    }
+
+    pub fn is_value(&self) -> bool {
+        self.head_bytes.is_some()
+    }
+
     /// Whether the entry of this key is damaged.
     pub fn hits(&self, space: Space, key: &[u8]) -> bool {
         self.space == space && self.span.contains(key) && self.newer.get(key).is_none()
@@ -55,7 +63,7 @@ impl Fault {
         self.is_found.store(true, Ordering::Relaxed);
         let cause = if self.may_pass { UNREADABLE } else { "a checksum does not match" }.to_owned();
         let error = KvError::Damaged { what: format!("a block of space {}", self.space.name()), cause };
-        if self.head_bytes.is_some() { name_value(error, self.space, &self.span.start) } else { error }
+        if self.is_value() { name_value(error, self.space, &self.span.start) } else { error }
     }
 
     pub fn is_found(&self) -> bool {

@@ -76,7 +76,10 @@ pub fn sample(writes: &[Write], step: usize) -> impl Iterator<Item = &Write> {
     // Otherwise the lowest key would be in every sample.
     let groups = writes.chunks(step).zip(writes.len() as u64..);
     groups.filter_map(move |(group, number)| {
-        group.get((((number.wrapping_mul(GOLDEN_RATIO) >> 32) * step as u64) >> 32) as usize)
+        // A fraction of 2^32, which is scaled to the size of a group.
+        let fraction = number.wrapping_mul(GOLDEN_RATIO) >> 32;
+        let place = (fraction * step as u64) >> 32;
+        group.get(place as usize)
     })
 }
 

@@ -35,6 +35,7 @@ where
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
+            // `Less` means that the entry of the base comes first.
             let order = match (self.base.peek(), self.changes.peek()) {
                 (_, None) | (Some(Err(_)), Some(_)) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
@@ -43,6 +44,7 @@ where
                     Direction::Backward => changed.cmp(have),
                 },
             };
+
             if order == Ordering::Less {
                 return self.base.next();
             }

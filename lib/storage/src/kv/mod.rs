@@ -150,9 +150,13 @@ impl Span {
     /// All keys with this prefix.
     pub fn prefix(prefix: Bytes) -> Self {
         let mut end = prefix.to_vec();
-        while end.pop_if(|last| *last == u8::MAX).is_some() {}
-        let end = end.last_mut().map(|last| *last += 1).is_some().then(|| Bytes::from(end));
-        Self { start: prefix, end }
+        // The end is the prefix with its last byte raised, after dropping those that cannot be.
+        while end.last() == Some(&u8::MAX) {
+            end.pop();
+        }
+        let Some(last) = end.last_mut() else { return Self { start: prefix, end: None } };
+        *last += 1;
+        Self { start: prefix, end: Some(end.into()) }
     }
 
     /// A span with short bounds that has the same keys of up to `key_bytes_max` bytes.
@@ -202,7 +206,7 @@ pub enum Direction {
 /// One write of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// The space of the key.
+    /// Equal keys in different spaces are different entries.
     pub space: Space,
     /// Never empty, at most [`ENGINE_KEY_BYTES_MAX`] long.
     pub key: Bytes,
@@ -254,7 +258,7 @@ pub enum KvError {
     Failed {
         /// The operation, with the path or the space.
         doing: String,
-        /// The error.
+        /// What the operating system or the engine has reported.
         cause: String,
     },
     /// Data on disk is damaged, or was written by another program.

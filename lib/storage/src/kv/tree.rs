@@ -56,6 +56,7 @@ impl TreeValue for Option<Bytes> {
 #[derive(Clone, Debug)]
 pub struct Tree<V> {
     root: Arc<Node<V>>,
+    /// The size of all keys and values.
     bytes: u64,
     entries: u64,
 }
@@ -73,7 +74,7 @@ impl<V: TreeValue> Tree<V> {
         loop {
             match &node.items {
                 Items::Branch(children) => node = children.at(children.child_of(key)),
-                Items::Leaf(entries) => return entries.find(key).ok().map(|index| &entries.at(index).1),
+                Items::Leaf(entries) => return entries.find(key).ok().map(|index| &entries.at(index).value),
             }
         }
     }
@@ -82,9 +83,9 @@ impl<V: TreeValue> Tree<V> {
     pub fn insert(&mut self, key: Bytes, value: V) {
         let key_bytes = key.len() as u64;
         self.bytes += key_bytes + value.bytes();
-        let Inserted { replaced, split } = Arc::make_mut(&mut self.root).insert(Entry(key, value));
+        let Inserted { replaced, split } = Arc::make_mut(&mut self.root).insert(Entry { key, value });
         match replaced {
-            Some(old) => self.bytes -= key_bytes + old.1.bytes(),
+            Some(old) => self.bytes -= key_bytes + old.value.bytes(),
             None => self.entries += 1,
         }
         if let Some(right) = split {
@@ -100,9 +101,11 @@ impl<V: TreeValue> Tree<V> {
         self.bytes -= key.len() as u64 + value.bytes();
         self.entries -= 1;
         Arc::make_mut(&mut self.root).remove(key);
+
+        // A root with fewer than two children is not needed.
         loop {
             let only = match &self.root.items {
-                Items::Branch(children) if children.len() == 1 => Arc::clone(&children.items[0].1),
+                Items::Branch(children) if children.len() == 1 => Arc::clone(&children.items[0].content),
                 Items::Branch(children) if children.len() == 0 => Arc::new(Node::leaf(Row::default())),
                 _ => return,
             };
@@ -114,7 +117,7 @@ impl<V: TreeValue> Tree<V> {
     pub fn scan(&self, span: Span, direction: Direction) -> Scan<V> {
         let mut scan = Scan { span, direction, path: Vec::new() };
         if !scan.span.is_empty() && self.entries > 0 {
-            scan.descend(Arc::clone(&self.root), [true; 2]);
+            scan.descend(Arc::clone(&self.root), true, true);
         }
         scan
     }
@@ -150,7 +153,14 @@ struct Visit<V> {
     /// The indexes of its items that are not read yet.
     left: Range<usize>,
     /// The children that have the start and the end of the span. Those between need no search.
-    edges: [Option<usize>; 2],
+    edges: Edges,
+}
+
+/// The indexes of a node's items at the bounds of a span; `None` if a bound is outside the node.
+#[derive(Clone, Copy)]
+struct Edges {
+    start: Option<usize>,
+    end: Option<usize>,
 }
 
 impl<V: TreeValue> Iterator for Scan<V> {
@@ -163,15 +173,20 @@ impl<V: TreeValue> Iterator for Scan<V> {
                 Direction::Forward => left.next(),
                 Direction::Backward => left.next_back(),
             };
-            match (index, &node.items) {
-                (None, _) => drop(self.path.pop()),
-                (Some(index), Items::Leaf(entries)) => {
-                    let Entry(key, value) = entries.at(index);
+            let Some(index) = index else {
+                self.path.pop();
+                continue;
+            };
+            match &node.items {
+                Items::Leaf(entries) => {
+                    let Entry { key, value } = entries.at(index);
                     return Some((key.clone(), value.clone()));
                 }
-                (Some(index), Items::Branch(children)) => {
-                    let (child, edges) = (Arc::clone(&children.items[index].1), *edges);
-                    self.descend(child, edges.map(|edge| edge == Some(index)));
+                Items::Branch(children) => {
+                    let child = Arc::clone(&children.items[index].content);
+                    let has_start = edges.start == Some(index);
+                    let has_end = edges.end == Some(index);
+                    self.descend(child, has_start, has_end);
                 }
             }
         }
@@ -179,19 +194,23 @@ impl<V: TreeValue> Iterator for Scan<V> {
 }
 
 impl<V> Scan<V> {
-    fn descend(&mut self, node: Arc<Node<V>>, [has_start, has_end]: [bool; 2]) {
-        let bounds = [has_start.then_some(&self.span.start), self.span.end.as_ref().filter(|_| has_end)];
-        let (edges, end) = match &node.items {
+    /// Enters a node, in which the span may begin or end.
+    fn descend(&mut self, node: Arc<Node<V>>, has_start: bool, has_end: bool) {
+        let start = if has_start { Some(&self.span.start) } else { None };
+        let end = if has_end { self.span.end.as_ref() } else { None };
+        let (edges, beyond) = match &node.items {
             Items::Leaf(entries) => {
-                let edges = bounds.map(|bound| bound.map(|key| entries.below(key, false)));
-                (edges, edges[1].unwrap_or(entries.len()))
+                let place = |key: &Bytes| entries.below(key, false);
+                let edges = Edges { start: start.map(place), end: end.map(place) };
+                (edges, edges.end.unwrap_or(entries.len()))
             }
             Items::Branch(children) => {
-                let edges = bounds.map(|bound| bound.map(|key| children.child_of(key)));
-                (edges, edges[1].map_or(children.len(), |last| last + 1))
+                let place = |key: &Bytes| children.child_of(key);
+                let edges = Edges { start: start.map(place), end: end.map(place) };
+                (edges, edges.end.map_or(children.len(), |last| last + 1))
             }
         };
-        self.path.push(Visit { node, left: edges[0].unwrap_or(0)..end, edges });
+        self.path.push(Visit { node, left: edges.start.unwrap_or(0)..beyond, edges });
     }
 }
 
@@ -209,7 +228,10 @@ enum Items<V> {
 }
 
 #[derive(Debug)]
-struct Entry<V>(Bytes, V);
+struct Entry<V> {
+    key: Bytes,
+    value: V,
+}
 
 struct Inserted<V> {
     replaced: Option<Arc<Entry<V>>>,
@@ -219,7 +241,7 @@ struct Inserted<V> {
 
 impl<V: TreeValue> Node<V> {
     fn leaf(entries: Row<Entry<V>>) -> Self {
-        let low = entries.items.first().map_or_else(Bytes::new, |(_, entry)| entry.0.clone());
+        let low = entries.items.first().map_or_else(Bytes::new, |first| first.content.key.clone());
         Self { low, items: Items::Leaf(entries) }
     }
 
@@ -233,14 +255,14 @@ impl<V: TreeValue> Node<V> {
     fn insert(&mut self, entry: Entry<V>) -> Inserted<V> {
         // The bound is elsewhere in memory, so only a key before all items is compared with it.
         match &mut self.items {
-            Items::Leaf(entries) => match entries.find(&entry.0) {
+            Items::Leaf(entries) => match entries.find(&entry.key) {
                 Ok(index) => {
-                    let replaced = std::mem::replace(&mut entries.items[index].1, Arc::new(entry));
+                    let replaced = std::mem::replace(&mut entries.items[index].content, Arc::new(entry));
                     Inserted { replaced: Some(replaced), split: None }
                 }
                 Err(index) => {
-                    if index == 0 && (entries.len() == 0 || entry.0 < self.low) {
-                        self.low = entry.0.clone();
+                    if index == 0 && (entries.len() == 0 || entry.key < self.low) {
+                        self.low = entry.key.clone();
                     }
                     entries.insert(index, Arc::new(entry));
                     let right = entries.split(index);
@@ -248,12 +270,14 @@ impl<V: TreeValue> Node<V> {
                 }
             },
             Items::Branch(children) => {
-                let below = children.below(&entry.0, true);
-                let (index, is_lower) = (below.saturating_sub(1), below == 0);
-                if is_lower && entry.0 < self.low {
-                    self.low = entry.0.clone();
+                let below = children.below(&entry.key, true);
+                let index = below.saturating_sub(1);
+                let is_lower = below == 0;
+                if is_lower && entry.key < self.low {
+                    self.low = entry.key.clone();
                 }
-                let mut inserted = Arc::make_mut(&mut children.items[index].1).insert(entry);
+
+                let mut inserted = Arc::make_mut(&mut children.items[index].content).insert(entry);
                 if is_lower {
                     children.update_prefix();
                 }
@@ -278,7 +302,7 @@ impl<V: TreeValue> Node<V> {
             }
             Items::Branch(children) => {
                 let index = children.child_of(key);
-                let child = Arc::make_mut(&mut children.items[index].1);
+                let child = Arc::make_mut(&mut children.items[index].content);
                 child.remove(key);
                 if child.is_empty() {
                     children.items.remove(index);
@@ -294,7 +318,7 @@ trait Keyed {
 
 impl<V> Keyed for Entry<V> {
     fn key(&self) -> &[u8] {
-        &self.0
+        &self.key
     }
 }
 
@@ -304,9 +328,19 @@ impl<V> Keyed for Node<V> {
     }
 }
 
-/// Eight bytes of the item's key, from behind the prefix that all keys of the row share, and the
-/// item.
-type Item<T> = (u64, Arc<T>);
+/// An entry of a leaf, or a child of a branch.
+#[derive(Debug)]
+struct Item<T> {
+    /// Eight bytes of its key, from behind the prefix that all keys of the row share.
+    head: u64,
+    content: Arc<T>,
+}
+
+impl<T> Clone for Item<T> {
+    fn clone(&self) -> Self {
+        Self { head: self.head, content: Arc::clone(&self.content) }
+    }
+}
 
 /// The items of a node, ordered by their keys.
 #[derive(Debug)]
@@ -335,7 +369,7 @@ impl<T> Clone for Row<T> {
 
 impl<T: Keyed> Row<T> {
     fn of(items: Vec<Arc<T>>) -> Self {
-        let items = items.into_iter().map(|item| (0, item)).collect();
+        let items = items.into_iter().map(|content| Item { head: 0, content }).collect();
         let mut row = Self { items, ..Self::default() };
         row.update_prefix();
         row
@@ -346,7 +380,7 @@ impl<T: Keyed> Row<T> {
     }
 
     fn at(&self, index: usize) -> &T {
-        &self.items[index].1
+        &self.items[index].content
     }
 
     /// The number of keys below `key`, or with `or_equal` up to `key`.
@@ -356,10 +390,15 @@ impl<T: Keyed> Row<T> {
             Ordering::Greater => return self.len(),
             Ordering::Equal => {}
         }
+
         let wanted = head(key, self.shared);
-        let certain = self.items.partition_point(|(head, _)| *head < wanted);
-        let is_below = |(head, item): &&Item<T>| {
-            *head == wanted && if or_equal { item.key() <= key } else { item.key() < key }
+        let certain = self.items.partition_point(|item| item.head < wanted);
+        // Only the keys with the same eight bytes are read.
+        let is_below = |item: &&Item<T>| {
+            if item.head != wanted {
+                return false;
+            }
+            if or_equal { item.content.key() <= key } else { item.content.key() < key }
         };
         certain + self.items[certain..].iter().take_while(is_below).count()
     }
@@ -369,8 +408,8 @@ impl<T: Keyed> Row<T> {
         let near = self.shared.min(PREFIX_BYTES);
         let order = key[..near.min(key.len())].cmp(&self.prefix[..near]);
         match self.items.first() {
-            Some((_, first)) if self.shared > near && order == Ordering::Equal => {
-                key[..self.shared.min(key.len())].cmp(&first.key()[..self.shared])
+            Some(first) if self.shared > near && order == Ordering::Equal => {
+                key[..self.shared.min(key.len())].cmp(&first.content.key()[..self.shared])
             }
             _ => order,
         }
@@ -386,14 +425,15 @@ impl<T: Keyed> Row<T> {
     fn find(&self, key: &[u8]) -> Result<usize, usize> {
         let index = self.below(key, false);
         let wanted = head(key, self.shared);
-        let is_there = self.items.get(index).is_some_and(|(head, item)| *head == wanted && item.key() == key);
+        let is_there =
+            self.items.get(index).is_some_and(|item| item.head == wanted && item.content.key() == key);
         if is_there { Ok(index) } else { Err(index) }
     }
 
-    fn insert(&mut self, index: usize, item: Arc<T>) {
-        let is_alike = self.compare_prefix(item.key()) == Ordering::Equal;
+    fn insert(&mut self, index: usize, content: Arc<T>) {
+        let is_alike = self.compare_prefix(content.key()) == Ordering::Equal;
         let is_first = self.items.is_empty();
-        self.items.insert(index, (head(item.key(), self.shared), item));
+        self.items.insert(index, Item { head: head(content.key(), self.shared), content });
         if is_first || !is_alike {
             self.update_prefix();
         }
@@ -416,12 +456,12 @@ impl<T: Keyed> Row<T> {
     /// Updates the shared prefix and the eight bytes of each key.
     fn update_prefix(&mut self) {
         self.find_prefix();
-        for (head_of_key, item) in &mut self.items {
-            *head_of_key = head(item.key(), self.shared);
+        for item in &mut self.items {
+            item.head = head(item.content.key(), self.shared);
         }
     }
 
-    /// The same after items were removed: the eight bytes change only if the prefix became longer.
+    /// After items were removed, the eight bytes change only if the prefix has become longer.
     fn update_prefix_after_removal(&mut self) {
         let before = self.shared;
         self.find_prefix();
@@ -431,8 +471,9 @@ impl<T: Keyed> Row<T> {
     }
 
     fn find_prefix(&mut self) {
-        let [(_, first), ..] = &self.items[..] else { return };
-        let (first, last) = (first.key(), self.items[self.len() - 1].1.key());
+        let Some(first) = self.items.first() else { return };
+        let first = first.content.key();
+        let last = self.items[self.len() - 1].content.key();
         // The keys between the first and the last share what those two share.
         self.shared = first.iter().zip(last).take_while(|(first, last)| first == last).count();
         let near = self.shared.min(PREFIX_BYTES);

@@ -55,9 +55,11 @@ pub struct BlockChecksums {
     blocks: Vec<ListedBlock>,
     /// The length of the blocks with entries, which come first.
     pub data_bytes: u64,
+    /// Where the last listed block ends.
     end_offset: u64,
     /// The length of the table.
     pub file_bytes: u64,
+    /// The checksum of all from `end_offset` on.
     end_checksum: u64,
 }
 
@@ -75,7 +77,7 @@ impl BlockChecksums {
         Self::compute(file.metadata()?.len(), expected, |piece, offset| file.read_exact_at(piece, offset))
     }
 
-    /// The same for a table in memory.
+    /// As [`BlockChecksums::of_file`], for a table in memory.
     pub fn of_bytes(table: &[u8], expected: u128) -> Option<Self> {
         let read = |piece: &mut [u8], offset: u64| {
             piece.copy_from_slice(&table[offset as usize..][..piece.len()]);
@@ -101,13 +103,7 @@ impl BlockChecksums {
     /// Saves the list. A failure costs only another reading of the table.
     pub fn save(&self, table: &Path, checksum: u128) {
         let Some(path) = path_of(table) else { return };
-        let create = || {
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            // An old file may be shared with another generation.
-            remove_file(&path, Proof::FollowsFromOthers)?;
-            File::create_new(&path)
-        };
-        let created = File::create_new(&path).or_else(|_| create());
+        let created = File::create_new(&path).or_else(|_| create_anew(&path));
         let _ = created.and_then(|mut file| file.write_all(&self.encode(checksum)));
     }
 
@@ -147,6 +143,7 @@ impl BlockChecksums {
         let mut has_reached_end = false;
         // A second read of the end might give other bytes than those that were verified.
         let mut end_hasher = Xxh3Default::new();
+
         for start in (0..file_bytes).step_by(PIECE_BYTES) {
             let length = (file_bytes - start).min(buffer.len() as u64) as usize;
             let piece = &mut buffer[..length];
@@ -160,6 +157,7 @@ impl BlockChecksums {
                 end_hasher.update(&piece[list.end_offset.saturating_sub(start) as usize..own_bytes]);
             }
         }
+
         if hasher.digest128() != expected || list.end_offset > file_bytes {
             return Ok(None);
         }
@@ -197,11 +195,13 @@ impl BlockChecksums {
 
     fn decode(bytes: &[u8], table_checksum: u128) -> Option<Self> {
         let (mut rest, own_checksum) = bytes.split_last_chunk()?;
-        if xxh3_64(rest) != u64::from_le_bytes(*own_checksum)
-            || rest.try_get_u128_le().ok()? != table_checksum
-        {
+        if xxh3_64(rest) != u64::from_le_bytes(*own_checksum) {
             return None;
         }
+        if rest.try_get_u128_le().ok()? != table_checksum {
+            return None;
+        }
+
         let mut list = Self {
             data_bytes: rest.try_get_u64_le().ok()?,
             end_offset: rest.try_get_u64_le().ok()?,
@@ -213,6 +213,7 @@ impl BlockChecksums {
             let offset = rest.try_get_u32_le().ok()?;
             list.blocks.push(ListedBlock { offset, checksum: rest.try_get_u32_le().ok()? });
         }
+
         let is_in_order = list.places().all(|place| !place.is_empty()) && list.end_offset <= list.file_bytes;
         is_in_order.then_some(list)
     }
@@ -225,6 +226,16 @@ pub fn header_of(mut bytes: &[u8]) -> Option<Header> {
 
 fn short_checksum(header: &Header) -> u32 {
     header.checksum.into_u128() as u32
+}
+
+/// Creates a file whose directory is missing, or whose name is taken.
+fn create_anew(path: &Path) -> io::Result<File> {
+    if let Some(directory) = path.parent() {
+        fs::create_dir_all(directory)?;
+    }
+    // An old file may be shared with another generation.
+    remove_file(path, Proof::FollowsFromOthers)?;
+    File::create_new(path)
 }
 
 fn path_of(table: &Path) -> Option<PathBuf> {

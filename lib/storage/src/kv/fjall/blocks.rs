@@ -72,13 +72,18 @@ pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums
         }
         None => unlisted_blocks(table),
     };
-    let sound = BlockChecksums::of_bytes(table, checksum).or_else(|| {
-        let is_before_end = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
-        let end = remnant.blocks.iter().rfind(is_before_end).map_or(0, |last| last.end);
-        correct_end(table, end, checksum);
-        BlockChecksums::of_bytes(table, checksum)
-    });
-    sound.map_or(Inspection::Damaged(remnant), Inspection::Sound)
+    if let Some(list) = BlockChecksums::of_bytes(table, checksum) {
+        return Inspection::Sound(list);
+    }
+
+    // A bit may be flipped behind the last sound block of entries, filter or index.
+    let is_before_end = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
+    let end = remnant.blocks.iter().rfind(is_before_end).map_or(0, |last| last.end);
+    correct_end(table, end, checksum);
+    match BlockChecksums::of_bytes(table, checksum) {
+        Some(list) => Inspection::Sound(list),
+        None => Inspection::Damaged(remnant),
+    }
 }
 
 impl Inspection {
@@ -101,6 +106,7 @@ impl Remnant {
         let mut entries = Entries { sound: Vec::new(), lost: Vec::new() };
         let mut rest = keys;
         let mut expected_offset = 0;
+
         for place in &self.blocks {
             let Some(block) = block_at(table, place, BlockType::Data).map(DataBlock::new) else { continue };
             let found = Vec::from_iter(block.iter().map(|item| item.materialize(block.as_slice())));
@@ -116,6 +122,7 @@ impl Remnant {
             expected_offset = place.end;
             entries.sound.extend(found);
         }
+
         if self.data_bytes != Some(expected_offset) {
             entries.lost.push(rest);
         }
@@ -132,7 +139,9 @@ impl Remnant {
 pub fn write_table(path: &Path, id: u64, entries: Vec<InternalValue>) -> Result<u128, KvError> {
     let failed = |error| tree_error(format!("writing {}", path.display()), error);
     let mut writer = Writer::new(path.to_owned(), id, 0).map_err(failed)?;
-    entries.into_iter().try_for_each(|entry| writer.write(entry)).map_err(failed)?;
+    for entry in entries {
+        writer.write(entry).map_err(failed)?;
+    }
     let (_, checksum) = writer.finish().map_err(failed)?.expect("the table has an entry");
     Ok(checksum.into_u128())
 }
@@ -155,7 +164,8 @@ fn listed_blocks(table: &mut [u8], list: &BlockChecksums) -> Remnant {
     let mut blocks = Vec::new();
     for place in list.places() {
         let block = &mut table[place.clone()];
-        let is_listed = |header: &[u8]| header_of(header).is_some_and(|it| list.has(place.start as u64, &it));
+        let is_listed =
+            |bytes: &[u8]| header_of(bytes).is_some_and(|header| list.has(place.start as u64, &header));
         if correct_header(block, is_listed) && correct_payload(block) {
             blocks.push(place);
         }
@@ -166,14 +176,18 @@ fn listed_blocks(table: &mut [u8], list: &BlockChecksums) -> Remnant {
 fn unlisted_blocks(table: &mut [u8]) -> Remnant {
     let mut blocks = sound_blocks(table);
     drop_unindexed(table, &mut blocks);
-    let data_bytes = metadata(table, &blocks, b"file_size").map(|bytes| bytes as usize).or_else(|| {
-        let is_data = |place: &Range<usize>| block_type(table, place) == Some(BlockType::Data);
-        let after = blocks.iter().position(|place| !is_data(place))?;
-        let end = blocks[..after].last()?.end;
-        (blocks[after].start == end).then_some(end)
-    });
+    let stated = metadata(table, &blocks, b"file_size").map(|bytes| bytes as usize);
+    let data_bytes = stated.or_else(|| end_of_data(table, &blocks));
     let is_trusted = is_explained(table, &blocks);
     Remnant { blocks, is_trusted, data_bytes }
+}
+
+/// Where the blocks with entries end, if a block of another kind directly follows one of them.
+fn end_of_data(table: &[u8], blocks: &[Range<usize>]) -> Option<usize> {
+    let is_data = |place: &Range<usize>| block_type(table, place) == Some(BlockType::Data);
+    let after = blocks.iter().position(|place| !is_data(place))?;
+    let end = blocks[..after].last()?.end;
+    (blocks[after].start == end).then_some(end)
 }
 
 /// The places of the blocks whose own checksums match, in order.
@@ -202,9 +216,10 @@ fn drop_unindexed(table: &[u8], blocks: &mut Vec<Range<usize>>) {
     let indexes = blocks.iter().filter_map(|place| block_at(table, place, BlockType::Index));
     let mut indexed = Vec::new();
     for index in indexes.map(IndexBlock::new) {
-        indexed.extend(
-            index.iter().map(|item| *item.offset as usize..*item.offset as usize + item.size as usize),
-        );
+        for item in index.iter() {
+            let start = *item.offset as usize;
+            indexed.push(start..start + item.size as usize);
+        }
     }
     indexed.sort_by_key(|place| place.start);
     blocks.retain(|place| {
@@ -226,6 +241,7 @@ fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
         }
         end = place.end;
     }
+
     let is_derived = |hole: &[u8]| {
         // The byte with the table's version follows the last filter.
         header_of(hole).is_some_and(|header| {
@@ -236,18 +252,20 @@ fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
     if !holes.iter().all(|hole| has_zeros(hole) || is_derived(hole)) {
         return false;
     }
+
+    if !has_sound_contents(table) {
+        return true;
+    }
     let ends_with_metadata =
         blocks.last().is_some_and(|last| block_type(table, last) == Some(BlockType::Meta));
-    match (has_sound_contents(table), ends_with_metadata) {
-        (false, _) => true,
-        (true, true) => !holes.is_empty(),
-        (true, false) => has_zeros(&table[end..]),
-    }
+    if ends_with_metadata { !holes.is_empty() } else { has_zeros(&table[end..]) }
 }
 
+/// The number under `name` in the table's metadata, if that is the last of the sound `blocks`.
 fn metadata(table: &[u8], blocks: &[Range<usize>], name: &[u8]) -> Option<u64> {
     let block = DataBlock::new(block_at(table, blocks.last()?, BlockType::Meta)?);
-    Some(u64::from_le_bytes(*block.point_read(name, SeqNo::MAX)?.value.first_chunk()?))
+    let entry = block.point_read(name, SeqNo::MAX)?;
+    entry.value.first_chunk().copied().map(u64::from_le_bytes)
 }
 
 fn block_type(table: &[u8], place: &Range<usize>) -> Option<BlockType> {

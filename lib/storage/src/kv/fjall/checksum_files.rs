@@ -45,6 +45,7 @@ impl ChecksumFiles {
             // The next opening tries again.
             let _ = remove_file(&self.folder.join(id.to_string()), Proof::NotListed(&ids));
         }
+
         let mut result = Ok(());
         for table in version.iter_tables().filter(|table| !before.contains(&table.id())) {
             match verify(table) {

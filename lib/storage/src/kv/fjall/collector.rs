@@ -53,7 +53,7 @@ pub const REMOVED_FILES_MAX: usize = 16;
 const RESERVE_MEMTABLES: u64 = 8;
 /// No values are moved with less free space than this many memtables.
 const RESERVE_MEMTABLES_MIN: u64 = 2;
-/// The same for a conversion, which frees nothing until the tables are merged.
+/// The reserve of a conversion, in memtables. It frees nothing until the tables are merged.
 const CONVERSION_RESERVE_MEMTABLES: u64 = 32;
 /// On a disk without room for all moves, a round repeats its phases up to this many times. Each
 /// pass makes room for the next.
@@ -61,6 +61,7 @@ const PASSES_MAX: u32 = 16;
 
 /// The collector of a generation.
 pub struct Collector {
+    /// The size of a full memtable.
     layer_bytes: u64,
     phase: Phase,
     victims: BTreeSet<u64>,
@@ -68,14 +69,17 @@ pub struct Collector {
     is_thorough: bool,
     /// The number of small files that the last round has left.
     small_files: usize,
-    /// The passes of this round that had no room for all their victims, and whether this is one.
+    /// The passes of this round that had no room for all their victims.
     cramped_passes: u32,
+    /// Whether this is such a pass.
     is_cramped: bool,
-    /// When the last scan ended, and how long the scans of its round have taken.
+    /// When the last scan ended.
     scanned_at: Instant,
+    /// How long the scans of its round have taken.
     scanning_time: Duration,
     /// The number of batches at the last review that has called for a scan.
     reviewed: Option<u64>,
+    /// Whether a review has called for a round that has not begun yet.
     is_overdue: bool,
 }
 
@@ -122,10 +126,11 @@ impl Collector {
     pub fn is_due(&self, tables: &Tables, more_bytes: u64) -> bool {
         let released = tables.generation().values().ledger().released_bytes + more_bytes;
         let [least, most] = RELEASED_FRACTIONS.map(|fraction| tables.bytes() / fraction);
+        let released_max = tables.table_bytes().clamp(least, most).max(self.layer_bytes);
         can_collect(tables)
             && (self.is_overdue
                 || is_unconverted(tables)
-                || released > tables.table_bytes().clamp(least, most).max(self.layer_bytes)
+                || released > released_max
                 || self.count_small(tables) >= self.small_files + SMALL_FILES_MAX)
     }
 
@@ -137,7 +142,9 @@ impl Collector {
         }
         let written = Some(state.written());
         if written != self.reviewed && !state.tables().files().is_empty() {
-            (self.reviewed, self.scanned_at, self.is_overdue) = (written, now, true);
+            self.reviewed = written;
+            self.scanned_at = now;
+            self.is_overdue = true;
             state.request_flush();
         }
     }
@@ -145,8 +152,11 @@ impl Collector {
     /// Begins a round, in place of the present one.
     pub fn begin(&mut self, tables: Arc<Tables>, is_thorough: bool) {
         self.victims.clear();
-        (self.is_thorough, self.is_overdue, self.scanning_time) = (is_thorough, false, Duration::ZERO);
-        (self.cramped_passes, self.is_cramped) = (0, false);
+        self.is_thorough = is_thorough;
+        self.is_overdue = false;
+        self.scanning_time = Duration::ZERO;
+        self.cramped_passes = 0;
+        self.is_cramped = false;
         self.phase = if !can_collect(&tables) {
             Phase::Remove
         } else if is_unconverted(&tables) && (tables.bytes() == 0 || self.check_room(&tables).is_ok()) {
@@ -167,19 +177,22 @@ impl Collector {
     fn advance(&mut self, phase: Phase, state: &EngineState) -> Result<Phase, KvError> {
         let generation = Arc::clone(state.tables().generation());
         Ok(match phase {
-            Phase::Convert(mut cursor) => match self.move_values(state, &mut cursor, true)? {
-                false => Phase::Convert(cursor),
-                true => {
+            Phase::Convert(mut cursor) => {
+                let is_done = self.move_values(state, &mut cursor, true)?;
+                if is_done {
                     generation.values().ledger().is_converted = true;
                     scan(state.tables(), false)
+                } else {
+                    Phase::Convert(cursor)
                 }
-            },
-            Phase::Move(mut cursor) => match self.move_values(state, &mut cursor, false)? {
-                false => Phase::Move(cursor),
-                true => scan(state.tables(), true),
-            },
+            }
+            Phase::Move(mut cursor) => {
+                let is_done = self.move_values(state, &mut cursor, false)?;
+                if is_done { scan(state.tables(), true) } else { Phase::Move(cursor) }
+            }
             Phase::Scan { mut scan, released_bytes, is_last } => {
-                let (began, files) = (Instant::now(), scan.advance(self.entries_max())?);
+                let began = Instant::now();
+                let files = scan.advance(self.entries_max())?;
                 self.scanned_at = Instant::now();
                 self.scanning_time += self.scanned_at - began;
                 match files {
@@ -194,7 +207,8 @@ impl Collector {
             }
             // The error says why the conversion waits, and delays the next round.
             Phase::Remove if is_unconverted(&state.tables()) => {
-                self.check_room(&state.tables()).map(|()| Phase::Idle)?
+                self.check_room(&state.tables())?;
+                Phase::Idle
             }
             Phase::Remove | Phase::Idle => Phase::Idle,
         })
@@ -212,24 +226,30 @@ impl Collector {
         let (empty, used): (Vec<Usage>, Vec<Usage>) =
             files.into_iter().partition(|usage| usage.live_bytes == 0);
         self.victims.clear();
+
         if !is_last {
             let free = generation.free_bytes()?;
             let room = (free - (RESERVE_MEMTABLES * self.layer_bytes).min(free / 2)) / 2;
             let room = if free > RESERVE_MEMTABLES_MIN * self.layer_bytes { room } else { 0 };
-            let [fitting, wanted] =
-                [room, u64::MAX].map(|room| choose_victims(&used, self.is_thorough, self.layer_bytes, room));
-            self.is_cramped = fitting != wanted && !(fitting.is_empty() && empty.is_empty());
+            let fitting = choose_victims(&used, self.is_thorough, self.layer_bytes, room);
+            let wanted = choose_victims(&used, self.is_thorough, self.layer_bytes, u64::MAX);
+            let frees_some = !fitting.is_empty() || !empty.is_empty();
+            self.is_cramped = fitting != wanted && frees_some;
             self.victims = fitting;
         }
+
         {
             let mut ledger = generation.values().ledger();
-            empty.iter().for_each(|usage| ledger.unlist(usage.file));
+            for usage in &empty {
+                ledger.unlist(usage.file);
+            }
             ledger.dead_bytes = used.iter().map(Usage::dead_bytes).sum();
             // Until the round is complete, another stays due.
             if self.victims.is_empty() {
                 ledger.released_bytes -= released_bytes;
             }
         }
+
         self.write(state, &Memtable::default())?;
         self.small_files = self.count_small(&state.tables());
         Ok(if self.victims.is_empty() { Phase::Remove } else { Phase::Move(Cursor::default()) })
@@ -242,8 +262,11 @@ impl Collector {
         if tables.bytes() > 0 {
             self.check_room(&tables)?;
         }
-        let layout = tables.generation().format().layout().filter(|_| converts);
-        let (mut moved, mut entries, began) = (Memtable::default(), 0, Instant::now());
+
+        let layout = if converts { tables.generation().format().layout() } else { None };
+        let mut moved = Memtable::default();
+        let mut entries = 0;
+        let began = Instant::now();
         let is_done = cursor.advance(&tables, |space, key, stored| {
             entries += 1;
             let moves = match stored.tail {
@@ -262,6 +285,7 @@ impl Collector {
             let is_full = moves && (moved.bytes() >= self.layer_bytes || began.elapsed() >= STEP_TIME_MAX);
             Ok(!is_full && entries < self.entries_max())
         })?;
+
         if moved.entries() > 0 {
             self.write(state, &moved)?;
         }

@@ -22,11 +22,15 @@ pub const GENERATION_PREFIX: &str = "generation-";
 const FORMAT_WHOLE: &str = "format 3";
 /// The format with value files. Older programs refuse it, and their error quotes this text.
 const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
-/// The same two while the live generation has originals, which older programs would remove.
+/// These two while the live generation has originals, which older programs would remove.
 const FORMAT_WHOLE_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 3)";
 const FORMAT_SEPARATED_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 4)";
 const FORMATS: [&str; 4] =
     [FORMAT_WHOLE, FORMAT_SEPARATED, FORMAT_WHOLE_WITH_ORIGINALS, FORMAT_SEPARATED_WITH_ORIGINALS];
+/// The whole text while the first generation is being created.
+const CREATING: &str = "creating\n";
+/// A format with a higher number and an unknown text is that of a later version.
+const FORMAT_NUMBER_MAX: u32 = 4;
 /// An error quotes this much of a damaged file.
 const FOUND_CHARS_MAX: usize = 80;
 
@@ -53,11 +57,10 @@ pub fn read_current(directory: &Path) -> Result<Current, KvError> {
 
 pub fn parse_current(path: &Path, text: &[u8]) -> Result<Current, KvError> {
     let text = String::from_utf8_lossy(text);
-    if text == "creating\n" {
+    if text == CREATING {
         return Ok(Current::Creating);
     }
-    let fields = text.strip_prefix("generation ").and_then(|rest| rest.strip_suffix('\n')?.split_once(' '));
-    Ok(match fields.and_then(|(number, format)| Some((number.parse().ok()?, format))) {
+    Ok(match generation_and_format(&text) {
         Some((number, FORMAT_WHOLE | FORMAT_WHOLE_WITH_ORIGINALS)) => {
             Current::Generation { number, separates_values: false }
         }
@@ -73,6 +76,12 @@ pub fn parse_current(path: &Path, text: &[u8]) -> Result<Current, KvError> {
     })
 }
 
+fn generation_and_format(text: &str) -> Option<(u64, &str)> {
+    let line = text.strip_prefix("generation ")?.strip_suffix('\n')?;
+    let (number, format) = line.split_once(' ')?;
+    Some((number.parse().ok()?, format))
+}
+
 /// Whether a text names the format of a later version, and is no known one with a flipped bit.
 fn is_later(format: &str) -> bool {
     let is_flipped = |known: &&str| {
@@ -80,7 +89,7 @@ fn is_later(format: &str) -> bool {
         known.len() == format.len() && bits.sum::<u32>() == 1
     };
     let number = format.strip_prefix("format ").and_then(|rest| rest.split(',').next()?.parse::<u32>().ok());
-    number.is_some_and(|number| number > 4) && !FORMATS.iter().any(is_flipped)
+    number.is_some_and(|number| number > FORMAT_NUMBER_MAX) && !FORMATS.iter().any(is_flipped)
 }
 
 /// Names the live generation and its format, atomically and durably.
@@ -88,7 +97,8 @@ pub fn point_to(directory: &Path, number: u64, separates_values: bool) -> Result
     write_current(directory, &text_for(directory, number, separates_values)?)
 }
 
-/// The same, but only if the file says something else, as it does when the last original has gone.
+/// As [`point_to`], but only if the file says something else, as it does when the last original
+/// has gone.
 pub fn update_current(directory: &Path, number: u64, separates_values: bool) -> Result<(), KvError> {
     let text = text_for(directory, number, separates_values)?;
     if fs::read(directory.join(CURRENT)).is_ok_and(|found| found == text.as_bytes()) {
@@ -110,7 +120,7 @@ fn text_for(directory: &Path, number: u64, separates_values: bool) -> Result<Str
 
 /// Records that the first generation is being created.
 pub fn point_to_none(directory: &Path) -> Result<(), KvError> {
-    write_current(directory, "creating\n")
+    write_current(directory, CREATING)
 }
 
 fn write_current(directory: &Path, text: &str) -> Result<(), KvError> {
@@ -123,13 +133,16 @@ pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace_file_through(&path.with_extension("new"), path, content)
 }
 
-/// The same with this temporary file.
+/// As [`replace_file`], with `fresh` as the temporary file.
 pub fn replace_file_through(fresh: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(fresh)?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(fresh, path)?;
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    match path.parent() {
+        Some(directory) => File::open(directory)?.sync_all(),
+        None => Ok(()),
+    }
 }
 
 pub fn sync_directory(directory: &Path) -> Result<(), KvError> {
@@ -145,6 +158,7 @@ pub fn unused_generation(directory: &Path, used: u64) -> Result<u64, KvError> {
     Ok(generations(directory)?.last().map_or(used, |last| used.max(*last)) + 1)
 }
 
+/// The numbers of all generations in `directory`, ascending.
 pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     let mut numbers = Vec::new();
     if !directory.try_exists().map_err(failed("listing", directory))? {

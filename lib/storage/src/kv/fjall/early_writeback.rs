@@ -26,6 +26,7 @@ pub const PIECE_BYTES: usize = 512 << 10;
 /// The number of newest tables that are written out. A flush and a compaction each write one table
 /// at a time.
 const NEWEST: usize = 4;
+/// The next table is looked for among so many numbers.
 const GAP_MAX: u64 = 4;
 
 /// Writes out the new tables of a keyspace.
@@ -38,8 +39,15 @@ pub struct EarlyWriteback {
 struct Tables {
     /// The lowest number that the next table can have.
     next: u64,
-    /// The numbers of the newest tables, and how many bytes of each are being written to the disk.
-    newest: Vec<(u64, u64)>,
+    /// Oldest first.
+    newest: Vec<NewTable>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct NewTable {
+    number: u64,
+    /// How many of its bytes are being written to the disk.
+    begun: u64,
 }
 
 impl EarlyWriteback {
@@ -78,7 +86,7 @@ impl Tables {
         let is_there = |number: &u64| folder.join(number.to_string()).exists();
         while let Some(found) = (self.next..self.next + GAP_MAX).find(is_there) {
             self.next = found + 1;
-            self.newest.push((found, 0));
+            self.newest.push(NewTable { number: found, begun: 0 });
         }
         let old = self.newest.len().saturating_sub(NEWEST);
         self.newest.drain(..old);
@@ -87,7 +95,7 @@ impl Tables {
     /// Returns how many bytes there were to write.
     fn begin_writing(&mut self, folder: &Path) -> u64 {
         let mut new = 0;
-        self.newest.retain_mut(|(number, begun)| {
+        self.newest.retain_mut(|NewTable { number, begun }| {
             let table = begin_writing(&folder.join(number.to_string()), *begun);
             // A table that cannot be opened was merged away.
             let Ok(Some(length)) = table else { return false };
@@ -101,7 +109,8 @@ impl Tables {
 
 /// Returns the table's length, unless it is complete: then the engine syncs it.
 fn begin_writing(table: &Path, begun: u64) -> io::Result<Option<u64>> {
-    let (file, mut end) = (File::open(table)?, [0; TRAILER_BYTES]);
+    let file = File::open(table)?;
+    let mut end = [0; TRAILER_BYTES];
     let length = file.metadata()?.len().max(begun);
     file.read_at(&mut end, length.saturating_sub(TRAILER_BYTES as u64))?;
     if Trailer::decode(&end).is_some() {
@@ -165,7 +174,7 @@ mod tests {
                 run.write(key.to_be_bytes(), value).unwrap();
                 pieces.add_written(&mut written, VALUE_BYTES);
             }
-            let (number, begun) = newest().unwrap();
+            let NewTable { number, begun } = newest().unwrap();
             assert!(number > before, "table {number} is of the run before");
             assert!(begun > 3_000_000, "{begun} of 4,000,000 bytes");
             run.finish().unwrap();

@@ -84,11 +84,13 @@ struct Status {
     flush_requested: u64,
     /// The number of batches that survive a crash.
     durable: u64,
-    /// The requests to each job to free all dead space.
+    /// The requests to each job to free all dead space, indexed by [`Job`].
     requests: [Requests; 2],
+    /// The failure that each job is retrying, indexed by [`Job`].
     troubles: [Option<Trouble>; 2],
     /// That of the collector, for which nobody waits.
     collector_trouble: Option<Trouble>,
+    /// What has ended the engine. It is never cleared.
     failure: Option<KvError>,
     /// Whether waiting for an operation ends at its first failure.
     is_closing: bool,
@@ -99,6 +101,7 @@ struct Status {
 #[derive(Default)]
 struct Requests {
     made: u64,
+    /// At most `made`.
     finished: u64,
     /// The failure of the last one.
     error: Option<KvError>,
@@ -169,18 +172,16 @@ impl EngineState {
     /// Adds a batch to the memtable. Waits while the memtable has `memtable_max` bytes or more,
     /// because flushes are slow or fail. Both sizes grow with [`Tables::memtable_factor`].
     pub fn write(&self, batch: Batch, flushed_at: u64, memtable_max: u64) -> Result<(), KvError> {
-        let (bytes, is_due, memtable_max) = {
-            let mut visible = self.visible_mut();
-            visible.snapshot.memtable.apply(batch);
-            visible.written += 1;
-            let bytes = visible.snapshot.memtable.bytes();
-            let more = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
-            (
-                bytes,
-                bytes >= flushed_at + more && visible.snapshot.flushing.is_none(),
-                memtable_max + 2 * more,
-            )
-        };
+        let mut visible = self.visible_mut();
+        visible.snapshot.memtable.apply(batch);
+        visible.written += 1;
+        let bytes = visible.snapshot.memtable.bytes();
+        let more = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
+        let is_due = bytes >= flushed_at + more && visible.snapshot.flushing.is_none();
+        // What follows locks `status`, which may not come second.
+        drop(visible);
+
+        let memtable_max = memtable_max + 2 * more;
         self.is_backlogged.store(bytes >= memtable_max / 2, Ordering::Relaxed);
         if is_due {
             self.notify();
@@ -256,6 +257,7 @@ impl EngineState {
             if is_reached(&self.visible(), &status) {
                 return Ok(());
             }
+
             let trouble = status.troubles.iter().flatten().next().map(|trouble| trouble.error.clone());
             let Some(trouble) = trouble else {
                 failing_time = Duration::ZERO;
@@ -314,6 +316,7 @@ impl EngineState {
         if !is_due(&self.visible()) {
             return None;
         }
+
         let visible = &mut *self.visible_mut();
         if visible.snapshot.flushing.is_none() {
             visible.frozen = visible.written;
@@ -325,14 +328,18 @@ impl EngineState {
 
     /// Replaces a flushed memtable by the tables that contain it.
     pub fn install_flushed(&self, frozen: Frozen, tables: Arc<Tables>) {
-        let (expected, found) = (frozen.tables.newest(), tables.newest());
+        let expected = frozen.tables.newest();
+        let found = tables.newest();
         assert!(found >= expected, "expected tables as new as flush {expected:?}, found {found:?}");
-        let old = {
-            let visible = &mut *self.visible_mut();
-            (std::mem::replace(&mut visible.snapshot.tables, tables), visible.snapshot.flushing.take())
+
+        let (old_tables, old_memtable) = {
+            let snapshot = &mut self.visible_mut().snapshot;
+            let old_tables = std::mem::replace(&mut snapshot.tables, tables);
+            (old_tables, snapshot.flushing.take())
         };
+
         self.change(|status| status.durable = frozen.batches);
-        self.retired.add(old.0, old.1);
+        self.retired.add(old_tables, old_memtable);
         drop(frozen);
         self.retired.release();
     }
@@ -356,7 +363,7 @@ impl EngineState {
         self.with_snapshot(FjallSnapshot::bytes)
     }
 
-    /// The same without the data that a merge of all tables would remove.
+    /// That size without the data that a merge of all tables would remove.
     pub fn live_bytes(&self) -> u64 {
         let (size, tables) = self.with_snapshot(|visible| (visible.bytes(), Arc::clone(&visible.tables)));
         size - tables.bytes() + tables.live_bytes()
@@ -391,7 +398,8 @@ impl EngineState {
             // The new tables may already contain a memtable that is being flushed. Then the flusher
             // installs them.
             let is_as_old = tables.newest() <= visible.newest();
-            (is_as_old && tables.version() > visible.version()).then(|| std::mem::replace(visible, tables))
+            let replaces = is_as_old && tables.version() > visible.version();
+            if replaces { Some(std::mem::replace(visible, tables)) } else { None }
         };
         if let Some(old) = old {
             self.retired.add(old, None);
@@ -419,8 +427,10 @@ impl EngineState {
     /// The failure that has ended the engine, or else the operation that has been retried longest.
     pub fn trouble(&self) -> Option<EngineTrouble> {
         let status = self.status();
-        let failed = status.failure.as_ref().map(|failure| describe(failure, Duration::ZERO));
-        failed.or_else(|| status.troubles.iter().flatten().min_by_key(|it| it.began).map(Trouble::describe))
+        if let Some(failure) = &status.failure {
+            return Some(describe(failure, Duration::ZERO));
+        }
+        status.troubles.iter().flatten().min_by_key(|trouble| trouble.began).map(Trouble::describe)
     }
 
     /// The failure of the collector's last round.
@@ -460,7 +470,9 @@ impl EngineState {
 
     /// Ends the engine with a reason. The first reason is kept.
     pub fn fail(&self, reason: KvError) {
-        self.change(|status| _ = status.failure.get_or_insert(reason));
+        self.change(|status| {
+            status.failure.get_or_insert(reason);
+        });
     }
 }
 
@@ -469,14 +481,15 @@ impl EngineState {
     /// The number of an unfinished request that this job free all dead space.
     pub fn requested(&self, job: Job) -> Option<u64> {
         let requests = &self.status().requests[job as usize];
-        Some(requests.made).filter(|made| *made > requests.finished)
+        (requests.made > requests.finished).then_some(requests.made)
     }
 
     /// Finishes the requests up to number `requested`.
     pub fn finish_request(&self, job: Job, requested: u64, result: Result<(), KvError>) {
         self.change(|status| {
             let requests = &mut status.requests[job as usize];
-            (requests.finished, requests.error) = (requested, result.err());
+            requests.finished = requested;
+            requests.error = result.err();
         });
     }
 
@@ -522,9 +535,11 @@ impl EngineState {
             visible.frozen = visible.written;
             (std::mem::replace(&mut visible.snapshot, snapshot), visible.written)
         };
+
         self.change(|status| {
             status.durable = written;
-            (status.troubles, status.collector_trouble) = Default::default();
+            status.troubles = Default::default();
+            status.collector_trouble = None;
         });
         self.retired.add(old.tables, old.flushing.into_iter().chain([old.memtable]));
     }

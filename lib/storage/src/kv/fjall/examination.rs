@@ -47,6 +47,7 @@ enum Condition {
 /// the engine is `manual`. Such an engine makes no pauses.
 pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
     let generation = Arc::clone(state.tables().generation());
+    // Returns whether the work has begun.
     let mut run = |work: Box<dyn FnOnce(&EngineState) + Send>| {
         if manual {
             work(state);
@@ -54,17 +55,22 @@ pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThread
         }
         let state = Arc::clone(state);
         let spawned = thread::Builder::new().name("synod-examine".to_owned()).spawn(move || work(&state));
-        spawned.map(|thread| background.add(thread)).is_ok()
+        let Ok(thread) = spawned else { return false };
+        background.add(thread);
+        true
     };
+
     if let Some(suspicion) = generation.found().begin_examination() {
         let examined = Arc::clone(&generation);
-        if !run(Box::new(move |state| examine(state, &examined, &suspicion, !manual))) {
+        let has_begun = run(Box::new(move |state| examine(state, &examined, &suspicion, !manual)));
+        if !has_begun {
             generation.found().end_examination();
         }
     }
     if let Some(files) = generation.found().begin_checking_files() {
         let examined = Arc::clone(&generation);
-        if !run(Box::new(move |state| examine_files(state, &examined, &files))) {
+        let has_begun = run(Box::new(move |state| examine_files(state, &examined, &files)));
+        if !has_begun {
             generation.found().end_checking_files();
         }
     }
@@ -79,7 +85,9 @@ fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, 
     if pauses && suspicion.failed_excisions > 0 {
         pause(PAUSE_PER_FAILURE * suspicion.failed_excisions.min(FAILURES_MAX));
     }
+
     let mut tables = Vec::from_iter(generation.runs().iter().flat_map(|run| run.iter().cloned()));
+    // The tables that may have the suspect key come first.
     tables.sort_by_key(|reader| !reader.table.metadata.key_range.contains_key(&suspicion.near));
     let began = Instant::now();
     let mut next_pause = PAUSE_MIN;

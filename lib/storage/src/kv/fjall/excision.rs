@@ -86,6 +86,7 @@ impl FjallKv {
             old.found().forget_broken();
             return Ok(true);
         }
+
         let FjallSnapshot { flushing, memtable, .. } = &self.state.snapshot();
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
         let bytes: u64 = broken.iter().map(|reader| reader.table.metadata.file_size).chain(memtables).sum();
@@ -97,6 +98,7 @@ impl FjallKv {
             return Ok(false);
         }
         drop(broken);
+
         self.background.stop();
         // A merge may have ended meanwhile.
         self.state.install_compacted(&old);
@@ -105,6 +107,7 @@ impl FjallKv {
             Ok(None) => old.found().forget_broken(),
             Err(error) => old.found().note_failed_excision(error),
         }
+
         let live = Arc::clone(self.state.tables().generation());
         self.background =
             BackgroundThreads::start(&self.state, &live, self.options.layer_bytes, self.manual)?;
@@ -114,7 +117,13 @@ impl FjallKv {
     /// `None` if there is nothing to do any more. After a failure nothing is left of the attempt.
     fn prepare(&mut self, old: &Arc<Generation>, keep: Keep) -> Result<Option<Prepared>, KvError> {
         let mut broken = broken_tables(old);
-        broken.retain(|reader| verify(&reader.table).map(|checksums| reader.trust(checksums)).is_err());
+        broken.retain(|reader| match verify(&reader.table) {
+            Ok(checksums) => {
+                reader.trust(checksums);
+                false
+            }
+            Err(_) => true,
+        });
         if broken.is_empty() && keep == Keep::IfNeeded {
             return Ok(None);
         }
@@ -142,6 +151,7 @@ impl FjallKv {
         let expected = table_ids(old);
         let found = table_ids(&generation);
         assert_eq!(found, expected, "expected the same tables in the same order");
+
         let mut changes = Batch::default();
         let mut lost = Vec::new();
         for table in &rewritten {
@@ -152,6 +162,7 @@ impl FjallKv {
         for write in visible.flushing.iter().chain([&visible.memtable]).flat_map(Memtable::writes) {
             changes.push(write.space, write.key, write.value);
         }
+
         // The store reads the originals as a chain, in which none may be left out.
         let keeps_old = keep == Keep::Always
             || !lost.is_empty()
@@ -188,12 +199,14 @@ impl FjallKv {
         memtable.apply(changes);
         memtable.apply(record(&lost));
         separation::flush(&Tables::of(&generation), &memtable, &BTreeSet::new(), true)?;
+
         sync_directory(&self.directory)?;
         if keeps_old {
             // From its mark on, an opening takes the new generation for the live one.
             generation.retire(false);
             mark(generation.path(), self.format.live())?;
         }
+
         make_live(number, &generation)?;
         old.retire(!keeps_old);
         self.state.count_mended(old.found().broken().len());
@@ -230,8 +243,9 @@ fn copy_without(
     // The spare manifest is overwritten in place, so two generations cannot share it.
     let mut left_out = vec![old_tree.join(SPARE)];
     left_out.extend(broken.iter().map(|reader| table_path(&old_tree, reader)));
-    link_all(old.path(), path, &|file| left_out.iter().any(|it| it == file))
+    link_all(old.path(), path, &|file| left_out.iter().any(|other| other == file))
         .map_err(failed("linking the files of", old.path()))?;
+
     let version = old.version();
     let ledger = old.format().separates_values().then(|| old.values().ledger().encode(0));
     let manifest_path = tree.join(format!("v{version}"));
@@ -244,6 +258,7 @@ fn copy_without(
             .ok_or_else(|| damaged(&manifest_path, "expected the checksum of a table, found none"))?;
         rewritten.push(new);
     }
+
     replace_file_through(&path.join("manifest.new"), &manifest_path, &manifest)
         .and_then(|()| replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest)))
         .map_err(failed("writing", &manifest_path))?;
@@ -257,9 +272,10 @@ fn link_all(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::
         let source = entry.path();
         let name = entry.file_name();
         let target = to.join(&name);
+        let is_journal = source.extension().is_some_and(|extension| extension == "jnl");
         if source.is_dir() {
             link_all(&source, &target, is_left_out)?;
-        } else if name == "lock" || is_mark(&name) || source.extension().is_some_and(|it| it == "jnl") {
+        } else if name == "lock" || is_mark(&name) || is_journal {
             // The old generation still holds its lock, and the others are empty.
             File::create_new(&target)?;
         } else if !is_left_out(&source) && link_or_copy(&source, &target).is_err() {
@@ -272,12 +288,13 @@ fn link_all(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::
 }
 
 fn link_or_copy(source: &Path, target: &Path) -> io::Result<()> {
-    fs::hard_link(source, target).or_else(|_| {
-        let mut source = File::open(source)?;
-        let mut target = File::create_new(target)?;
-        io::copy(&mut source, &mut target)?;
-        target.sync_all()
-    })
+    if fs::hard_link(source, target).is_ok() {
+        return Ok(());
+    }
+    let mut source = File::open(source)?;
+    let mut target = File::create_new(target)?;
+    io::copy(&mut source, &mut target)?;
+    target.sync_all()
 }
 
 /// Writes the trusted entries of a table to `path`, with the `ledger` if that may be lost.
@@ -306,6 +323,7 @@ fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
     if !remnant.is_trusted {
         return Ok(Entries { sound: Vec::new(), lost: vec![keys] });
     }
+
     let mut entries = remnant.entries(&bytes, keys.clone());
     entries.lost.retain(|span| !span.is_empty());
     for span in &entries.lost {
@@ -326,15 +344,19 @@ fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batc
     let original: [Run; 1] = [[Arc::clone(broken)].into()];
     let limits = generation.format().limits();
     let failed = |error| entry_error(generation.path(), error);
+
     for span in lost {
         let keys = span.start.clone()..span.end.clone().expect("a table has a last key");
         let mut older = MergedScan::new(&runs[place + 1..], keys, Direction::Forward);
         while let Some((key, _)) = older.advance().map_err(failed)? {
             assert!(span.contains(&key), "expected to hide keys of {span:?}, found {key:?}");
-            if let Some(space) = Space::from_number(key[0])
-                && look_up(&runs[..place], &key, limits).map_err(failed)?.is_none()
-                && !matches!(look_up(&original, &key, limits), Ok(None))
-            {
+            let Some(space) = Space::from_number(key[0]) else { continue };
+            let is_in_newer_table = look_up(&runs[..place], &key, limits).map_err(failed)?.is_some();
+            if is_in_newer_table {
+                continue;
+            }
+            let is_ruled_out = matches!(look_up(&original, &key, limits), Ok(None));
+            if !is_ruled_out {
                 changes.push(space, Bytes::copy_from_slice(&key[1..]), None);
             }
         }
@@ -346,8 +368,11 @@ fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batc
 pub fn by_space(span: &Span) -> impl Iterator<Item = (Space, Span)> {
     Space::ALL.into_iter().filter_map(|space| {
         let part = span.intersection(&Span::prefix(vec![space as u8].into()));
+        if part.is_empty() {
+            return None;
+        }
         let within = |key: &Bytes| (key[0] == space as u8).then(|| key.slice(1..));
-        let start = within(&part.start).filter(|_| !part.is_empty())?;
+        let start = within(&part.start)?;
         Some((space, Span { start, end: part.end.as_ref().and_then(within) }))
     })
 }

@@ -37,7 +37,9 @@ struct Place {
 
 #[derive(Default)]
 struct State {
+    /// The error of the newest finding.
     last: Option<KvError>,
+    /// The entries with damaged values that the store has not taken over yet.
     values: BTreeSet<(Space, Bytes)>,
     /// A table has failed since the last examination began, near this key of the tree.
     suspicion: Option<Bytes>,
@@ -63,19 +65,21 @@ impl Found {
     /// The last damage, unless the store has taken over all of it.
     pub fn last(&self) -> Option<KvError> {
         let state = self.state();
-        state.last.clone().filter(|_| !state.values.is_empty() || state.blocks() != Blocks::Sound)
+        let is_taken_over = state.values.is_empty() && state.blocks() == Blocks::Sound;
+        if is_taken_over { None } else { state.last.clone() }
     }
 
     /// Remembers an error of a table near a key of the tree if it shows damage, and returns it.
     pub fn note_table(&self, near: Bytes, error: KvError) -> KvError {
         if matches!(error, KvError::Damaged { .. }) {
             let mut state = self.state();
-            (state.last, state.suspicion) = (Some(error.clone()), Some(near));
+            state.last = Some(error.clone());
+            state.suspicion = Some(near);
         }
         error
     }
 
-    /// The same for the value of an entry.
+    /// Remembers an error for the value of an entry if it shows damage, and returns it.
     pub fn note_value(&self, space: Space, key: &[u8], pointer: Option<Pointer>, error: KvError) -> KvError {
         let mut state = self.state();
         if !matches!(error, KvError::Damaged { .. }) || state.values.len() >= VALUES_MAX {
@@ -99,10 +103,8 @@ impl Found {
     pub fn begin_checking_files(&self) -> Option<BTreeSet<u64>> {
         let mut state = self.state();
         // The check reads the pointers, which needs sound tables.
-        if state.suspect_files.is_empty()
-            || !state.checked_files.is_empty()
-            || state.blocks() != Blocks::Sound
-        {
+        let is_due = !state.suspect_files.is_empty() && state.checked_files.is_empty();
+        if !is_due || state.blocks() != Blocks::Sound {
             return None;
         }
         state.checked_files = std::mem::take(&mut state.suspect_files);
@@ -124,7 +126,8 @@ impl Found {
         let mut state = self.state();
         let has_waited = std::mem::replace(&mut state.lacks_room, !has_room);
         if has_room && has_waited {
-            (state.broken, state.suspicion) = (BTreeSet::new(), Some(Bytes::new()));
+            state.broken = BTreeSet::new();
+            state.suspicion = Some(Bytes::new());
         }
         has_room && !has_waited
     }
@@ -159,8 +162,9 @@ impl Found {
         if state.is_examining || !state.broken.is_empty() {
             return None;
         }
-        state.is_examining = state.suspicion.is_some();
-        Some(Suspicion { near: state.suspicion.take()?, failed_excisions: state.failed_excisions })
+        let near = state.suspicion.take()?;
+        state.is_examining = true;
+        Some(Suspicion { near, failed_excisions: state.failed_excisions })
     }
 
     pub fn end_examination(&self) {
@@ -175,11 +179,14 @@ impl Found {
 
 impl State {
     fn blocks(&self) -> Blocks {
-        match (self.is_examining, self.broken.is_empty(), &self.suspicion) {
-            (false, false, _) if self.lacks_room => Blocks::LostWithoutRoom,
-            (false, false, _) => Blocks::Lost,
-            (false, true, None) => Blocks::Sound,
-            _ => Blocks::Suspect,
+        if self.is_examining {
+            Blocks::Suspect
+        } else if !self.broken.is_empty() {
+            if self.lacks_room { Blocks::LostWithoutRoom } else { Blocks::Lost }
+        } else if self.suspicion.is_some() {
+            Blocks::Suspect
+        } else {
+            Blocks::Sound
         }
     }
 }

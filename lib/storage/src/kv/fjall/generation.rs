@@ -58,8 +58,8 @@ use crate::arena::Arena;
 
 /// With more runs in the first level no memtable is flushed, so that compactions can catch up.
 const RUNS_MAX: usize = 24;
-/// The same limit while all tables are merged, which takes longer. The tree's format counts runs in
-/// a byte.
+/// That limit while all tables are merged, which takes longer. The tree's format counts runs in a
+/// byte.
 const RUNS_MAX_WHILE_MERGING_ALL: usize = 128;
 /// Before the disk gets too full for it, all tables are merged for this fraction of dead data.
 const DEAD_FRACTION_MIN: u64 = 4;
@@ -80,7 +80,7 @@ const UNKNOWN: u64 = u64::MAX;
 /// One fjall database. If it is retired, its files are removed with its last user.
 pub struct Generation {
     /// `None` in an original (`originals.rs`), which is only read.
-    open: Option<(Database, Keyspace)>,
+    open: Option<Opened>,
     path: PathBuf,
     /// Whether `CURRENT` names another generation.
     retired: AtomicBool,
@@ -106,6 +106,13 @@ pub struct Generation {
     checksum_files: ChecksumFiles,
 }
 
+/// What fjall has opened.
+struct Opened {
+    /// Holds the lock on the directory.
+    _database: Database,
+    content: Keyspace,
+}
+
 impl Generation {
     /// Opens or creates it. It is retired until [`Generation::retire`] changes that. The files of
     /// an existing one must have been checked (`recovery_check.rs`).
@@ -120,6 +127,7 @@ impl Generation {
             .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&filters) as _)))
             .worker_threads_unchecked(0)
             .manual_journal_persist(true);
+
         let open = || {
             let database = builder.open()?;
             let content = database.keyspace(CONTENT, || {
@@ -127,29 +135,32 @@ impl Generation {
             })?;
             // The state that was read must be durable, including the existence of the keyspace.
             database.persist(PersistMode::SyncAll)?;
-            Ok((database, content))
+            Ok(Opened { _database: database, content })
         };
         let opened = catch_panic(&path, open)?;
         let open = opened.map_err(opening_error(&path))?;
         // fjall does not sync the names of new keyspaces, and a missing one is refused as damage.
         sync_directory(&path.join(KEYSPACES))?;
-        control.begin(open.1.path());
-        spare_manifest::renew(open.1.path());
-        let tree = &open.1.tree;
+        control.begin(open.content.path());
+        spare_manifest::renew(open.content.path());
+
+        let tree = &open.content.tree;
         let config = tree.tree_config();
         let files = config.descriptor_table.clone().expect("the number of open files is limited");
         let open_tables = OpenTables::new(tree.id(), Arc::clone(&config.cache), files);
         let runs = runs_of(tree, &open_tables);
         // An error here means damage, which the readers of other entries will report.
-        let live_bytes = match tree.table_count() {
-            0 => Some(0),
-            _ => {
-                look_up(&runs, &LIVE_BYTES_KEY, format.limits()).ok().and_then(|it| live_bytes_of(tree, it?))
-            }
+        let live_bytes = if tree.table_count() == 0 {
+            Some(0)
+        } else {
+            let entry = look_up(&runs, &LIVE_BYTES_KEY, format.limits()).ok().flatten();
+            entry.and_then(|entry| live_bytes_of(tree, entry))
         };
+
         let values = ValueSet::open(&path, read_ledger(&path, &runs, format)?.as_deref(), format)?;
         values.remove_unlisted()?;
         values.ledger().is_converted |= format.separates_values() && tree.table_count() == 0;
+
         let generation = Self {
             checksum_files: ChecksumFiles::open(&config.path),
             open: Some(open),
@@ -300,9 +311,11 @@ impl Generation {
         }
 
         let live_bytes = self.live_bytes().map_or(UNKNOWN, |live| live.saturating_add_signed(growth));
+
         self.write("writing a table", |tree| {
             let mut run = tree.ingestion()?;
-            let (mut written, mut keys) = (0, Arena::default());
+            let mut written = 0;
+            let mut keys = Arena::default();
             for Write { space, key, value } in writes {
                 let key = keys.store(|out| out.push(space as u8), &key);
                 self.control.add_written(&mut written, key.len() + value.as_ref().map_or(0, Bytes::len));
@@ -319,6 +332,7 @@ impl Generation {
             }
             run.finish()
         })?;
+
         // A compaction may have determined the size meanwhile.
         let grown = |live: u64| (live != UNKNOWN).then(|| live.saturating_add_signed(growth));
         let _ = self.live_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, grown);
@@ -328,7 +342,8 @@ impl Generation {
     /// Whether compactions are so far behind that no memtable should be flushed.
     pub fn has_compaction_backlog(&self) -> bool {
         let merging_all = self.is_merging_all.load(Ordering::Relaxed);
-        self.tree().l0_run_count() >= if merging_all { RUNS_MAX_WHILE_MERGING_ALL } else { RUNS_MAX }
+        let runs_max = if merging_all { RUNS_MAX_WHILE_MERGING_ALL } else { RUNS_MAX };
+        self.tree().l0_run_count() >= runs_max
     }
 
     /// Runs the next compaction that the levels need, if there is one.
@@ -351,7 +366,8 @@ impl Generation {
                 Choice::Move(_) | Choice::Drop(_) => Default::default(),
             };
             let tables = version.iter_tables().filter(|table| input.contains(&table.id()));
-            if self.verify_input(tables, &mut verified)? == 0 && version.id() == self.version() {
+            let newly_verified = self.verify_input(tables, &mut verified)?;
+            if newly_verified == 0 && version.id() == self.version() {
                 return Ok(Some(strategy));
             }
         }
@@ -394,6 +410,7 @@ impl Generation {
             self.is_merging_all.store(false, Ordering::Relaxed);
             merged?;
         }
+
         // The result is all live data, plus what was flushed meanwhile.
         let meanwhile = match (before, self.live_bytes()) {
             (Some(before), Some(now)) => now.cast_signed() - before.cast_signed(),
@@ -410,9 +427,11 @@ impl Generation {
         if free > needed {
             return Ok(());
         }
-        let (needed, free) = (needed >> 20, free >> 20);
-        let cause =
-            format!("it takes about {needed} MiB more, and {free} MiB are free; free some, and try again");
+        let needed_mib = needed >> 20;
+        let free_mib = free >> 20;
+        let cause = format!(
+            "it takes about {needed_mib} MiB more, and {free_mib} MiB are free; free some, and try again"
+        );
         Err(failure(format!("{doing} of {}", self.path.display()), cause))
     }
 
@@ -451,7 +470,8 @@ impl Generation {
     /// The approximate size of the keys and values in its tables that are not dead; `None` until
     /// the first full merge of a directory without it.
     pub fn live_bytes(&self) -> Option<u64> {
-        Some(self.live_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes != UNKNOWN)
+        let bytes = self.live_bytes.load(Ordering::Relaxed);
+        (bytes != UNKNOWN).then_some(bytes)
     }
 
     pub fn free_bytes(&self) -> Result<u64, KvError> {
@@ -461,9 +481,10 @@ impl Generation {
     }
 
     pub fn tree(&self) -> &AnyTree {
-        &self.open.as_ref().expect("only an original has no tree").1.tree
+        &self.open.as_ref().expect("only an original has no tree").content.tree
     }
 
+    /// Runs a flush or a merge, and removes its files if it fails.
     fn write(
         &self,
         doing: &str,
@@ -471,11 +492,13 @@ impl Generation {
     ) -> Result<(), KvError> {
         let failed = |error| tree_error(format!("{doing} of {}", self.path.display()), error);
         self.remove_leftovers().map_err(|error| failed(error.into()))?;
+
         let before = self.version();
         let result = {
             let _shared = self.writing.read().unwrap_or_else(PoisonError::into_inner);
             write(self.tree())
         };
+
         if result.is_err() {
             self.has_leftovers.store(true, Ordering::Relaxed);
             // If this fails, too, it is tried again before the next attempt.
@@ -514,11 +537,13 @@ impl Generation {
             Err(_) if is_pointer_at(folder, self.version()) => return Ok(()),
             Err(_) => self.writing.write().unwrap_or_else(PoisonError::into_inner),
         };
+
         let readers = self.readers();
         let version = self.tree().current_version();
         if !is_pointer_at(folder, version.id()) {
             point_back_to(folder, version.id())?;
         }
+
         let mut known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
         known.extend(readers.iter().filter_map(Weak::upgrade).flat_map(|ids| ids.to_vec()));
         for file in fs::read_dir(folder.join(TABLES))? {
@@ -528,9 +553,11 @@ impl Generation {
                 remove_file(&file.path(), Proof::NotListed(&known))?;
             }
         }
+
         remove_file(&folder.join(format!("v{}", version.id() + 1)), Proof::NeverFinished)?;
         self.has_leftovers.store(false, Ordering::Relaxed);
-        drop((readers, alone));
+        drop(readers);
+        drop(alone);
         Ok(())
     }
 }
@@ -599,8 +626,10 @@ impl Generation {
     /// Creates the files of a failed attempt, and checks that they are removed.
     pub fn check_that_leftovers_go(&self) {
         let folder = self.tree().tree_config().path.as_path();
-        let (pointer, next) = (folder.join(TREE_POINTER), self.version() + 1);
-        let (version, table) = (folder.join(format!("v{next}")), folder.join("tables/1000"));
+        let pointer = folder.join(TREE_POINTER);
+        let next = self.version() + 1;
+        let version = folder.join(format!("v{next}"));
+        let table = folder.join("tables/1000");
         let before = fs::read(&pointer).unwrap();
         fs::write(&pointer, next.to_le_bytes()).unwrap();
         fs::write(&version, "half").unwrap();

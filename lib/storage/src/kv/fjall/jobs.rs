@@ -48,6 +48,7 @@ enum Next {
 struct BackgroundJob {
     job: Job,
     generation: Arc<Generation>,
+    /// The size of a full memtable.
     flushed_at: u64,
     /// The last pause after a failure.
     pause: Duration,
@@ -67,16 +68,14 @@ struct BackgroundJob {
 impl BackgroundJob {
     /// Creates a job. Memtables are flushed when they have `flushed_at` bytes.
     fn new(job: Job, generation: &Arc<Generation>, flushed_at: u64) -> Self {
-        let generation = Arc::clone(generation);
-        let (pause, collector) = (Duration::ZERO, Collector::new(flushed_at));
         Self {
             job,
-            generation,
+            generation: Arc::clone(generation),
             flushed_at,
-            pause,
+            pause: Duration::ZERO,
             checked_at: 0,
             is_idle: false,
-            collector,
+            collector: Collector::new(flushed_at),
             request: None,
             failed_at: None,
             round_pause: Duration::ZERO,
@@ -108,21 +107,28 @@ impl BackgroundJob {
             let seen = state.changes();
             match self.step(state) {
                 Next::Continue => {}
-                Next::Wait => {
-                    let is_over = |changes| changes != seen || generation.is_interrupted();
-                    let began = Instant::now();
-                    while state.release_retired()
-                        && began.elapsed() < CHECK_INTERVAL
-                        && state.wait_for_changes(RELEASE_INTERVAL, is_over)
-                    {}
-                    let left = CHECK_INTERVAL.saturating_sub(began.elapsed());
-                    self.is_idle = state.wait_for_changes(left, is_over);
-                }
+                Next::Wait => self.wait_for_work(state, seen),
                 Next::Retry(pause) => {
                     state.wait_for_changes(pause, |_| generation.is_interrupted());
                 }
             }
         }
+    }
+
+    /// Waits until the status has more changes than those `seen`, or until a check is due.
+    fn wait_for_work(&mut self, state: &EngineState, seen: u64) {
+        let is_over = |changes| changes != seen || self.generation.is_interrupted();
+        let began = Instant::now();
+        // Nothing announces that retired tables have lost their last reader.
+        while state.release_retired() && began.elapsed() < CHECK_INTERVAL {
+            let has_timed_out = state.wait_for_changes(RELEASE_INTERVAL, is_over);
+            if !has_timed_out {
+                break;
+            }
+        }
+
+        let left = CHECK_INTERVAL.saturating_sub(began.elapsed());
+        self.is_idle = state.wait_for_changes(left, is_over);
     }
 
     fn flush(&mut self, state: &EngineState) -> Next {
@@ -136,6 +142,7 @@ impl BackgroundJob {
         let Some(frozen) = state.freeze(self.flushed_at) else {
             return if self.collect(state) { Next::Continue } else { self.flush_if_worthwhile(state) };
         };
+
         let result = separation::flush(&frozen.tables, &frozen.memtable, self.collector.victims(), true);
         if result.is_ok() {
             state.install_flushed(frozen, Tables::of(&self.generation));
@@ -158,15 +165,14 @@ impl BackgroundJob {
             self.request = requested;
             self.collector.begin(state.tables(), requested.is_some());
         }
+
         if self.collector.is_idle() {
             self.collector.review(state, Instant::now());
             // Snapshots have kept these files beyond their round. The next round reports a failure.
-            return self
-                .generation
-                .values()
-                .remove_obsolete(REMOVED_FILES_MAX)
-                .is_ok_and(|removed| removed > 0);
+            let removed = self.generation.values().remove_obsolete(REMOVED_FILES_MAX);
+            return removed.is_ok_and(|files| files > 0);
         }
+
         let result = self.collector.step(state);
         if self.collector.is_idle() {
             self.failed_at = result.is_err().then(Instant::now);
@@ -174,7 +180,9 @@ impl BackgroundJob {
             if self.request.is_none() || result.is_ok() {
                 state.record_round(&result);
             }
-            self.request.take().inspect(|requested| state.finish_request(Job::Flush, *requested, result));
+            if let Some(requested) = self.request.take() {
+                state.finish_request(Job::Flush, requested, result);
+            }
         }
         true
     }
@@ -186,12 +194,13 @@ impl BackgroundJob {
             return Next::Wait;
         }
         self.checked_at = written;
+
         let snapshot = state.snapshot();
         let effect = snapshot.tables.effect(&snapshot.memtable.writes());
         // The memtable's large values will not be in the tables, so the growth may be too high.
-        if !self.generation.is_full_merge_worthwhile(effect.growth)
-            && !self.collector.is_due(&snapshot.tables, effect.released)
-        {
+        let is_worthwhile = self.generation.is_full_merge_worthwhile(effect.growth)
+            || self.collector.is_due(&snapshot.tables, effect.released);
+        if !is_worthwhile {
             return Next::Wait;
         }
         state.request_flush();
@@ -205,6 +214,7 @@ impl BackgroundJob {
         let is_full = requested.is_some() || self.generation.is_full_merge_worthwhile(0);
         let result = if is_full { self.generation.compact_fully() } else { self.generation.compact() };
         state.install_compacted(&self.generation);
+
         let is_unchanged = self.generation.version() == before;
         if !is_unchanged {
             // The flusher may be waiting for this.
@@ -254,28 +264,35 @@ impl BackgroundThreads {
     ) -> Result<Self, KvError> {
         generation.resume();
         let background_job = |job| BackgroundJob::new(job, generation, flushed_at);
-        let (state, generation) = (Arc::clone(state), Arc::clone(generation));
+        let state = Arc::clone(state);
+        let generation = Arc::clone(generation);
         let mut background = Self { state, generation, threads: Vec::new(), is_stopped: false };
+
         if manual {
             let jobs = [Job::Flush, Job::Compact].map(|job| background_job(job).into_manual());
             background.state.set_manual_jobs(Some(jobs));
             return Ok(background);
         }
-        for (job, name, doing) in [(Job::Flush, "flush", "flushing"), (Job::Compact, "compact", "compacting")]
-        {
-            let (background_job, state) = (background_job(job), Arc::clone(&background.state));
-            let run = move || {
-                // Otherwise callers would wait forever for a thread that has ended.
-                if let Err(panic) = catch_unwind(AssertUnwindSafe(|| background_job.run(&state))) {
-                    let cause = panic.downcast_ref::<String>().map_or("a broken invariant", |text| text);
-                    state.fail(failure(doing, cause));
-                }
-            };
-            let thread = thread::Builder::new().name(format!("synod-{name}")).spawn(run);
-            let not_started = |error| failure(format!("starting the thread for {doing}"), error);
-            background.threads.push(thread.map_err(not_started)?);
-        }
+
+        background.start_thread(background_job(Job::Flush), "flush", "flushing")?;
+        background.start_thread(background_job(Job::Compact), "compact", "compacting")?;
         Ok(background)
+    }
+
+    /// Starts the thread of a job. `doing` names its work in errors.
+    fn start_thread(&mut self, job: BackgroundJob, name: &str, doing: &'static str) -> Result<(), KvError> {
+        let state = Arc::clone(&self.state);
+        let run = move || {
+            // Otherwise callers would wait forever for a thread that has ended.
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| job.run(&state))) {
+                let cause = panic.downcast_ref::<String>().map_or("a broken invariant", |text| text);
+                state.fail(failure(doing, cause));
+            }
+        };
+        let thread = thread::Builder::new().name(format!("synod-{name}")).spawn(run);
+        let not_started = |error| failure(format!("starting the thread for {doing}"), error);
+        self.threads.push(thread.map_err(not_started)?);
+        Ok(())
     }
 
     /// Adds a thread that ends when the generation is interrupted.
@@ -286,9 +303,11 @@ impl BackgroundThreads {
 
     /// Stops both jobs.
     pub fn stop(&mut self) {
-        if std::mem::replace(&mut self.is_stopped, true) {
+        if self.is_stopped {
             return;
         }
+        self.is_stopped = true;
+
         self.generation.interrupt();
         self.state.set_manual_jobs(None);
         self.state.notify();

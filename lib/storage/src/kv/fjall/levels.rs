@@ -51,9 +51,13 @@ impl Levels {
         if !self.has_small_flushes.load(Ordering::Relaxed) {
             return Some(self.usual());
         }
+
         // lsm-tree has one number for the tables of the second level and for those that make the
         // first one due. So it is asked only when the first level is due, or empty.
+        if !is_due && tables > 0 {
+            return None;
+        }
         let ratios = vec![f32::from(TABLES_MERGED), LEVEL_RATIO];
-        (is_due || tables == 0).then(|| self.usual().with_l0_threshold(1).with_level_ratio_policy(ratios))
+        Some(self.usual().with_l0_threshold(1).with_level_ratio_policy(ratios))
     }
 }

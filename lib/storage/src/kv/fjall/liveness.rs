@@ -68,7 +68,9 @@ struct Marks {
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
     pub file: u64,
+    /// Its length.
     pub bytes: u64,
+    /// The stored bytes of the tails that are in use, at most `bytes`.
     pub live_bytes: u64,
     /// The length of the live tails before their compression.
     pub uncompressed_bytes: u64,
@@ -82,33 +84,43 @@ impl LivenessScan {
 
     /// Reads up to `entries_max` entries. After the last one, returns the usage of every file.
     pub fn advance(&mut self, entries_max: usize) -> Result<Option<Vec<Usage>>, KvError> {
+        if !self.tables.files().is_empty() && !self.mark_next(entries_max)? {
+            return Ok(None);
+        }
+        Ok(Some(self.tables.files().iter().map(|(file, bytes)| self.usage(*file, **bytes)).collect()))
+    }
+
+    /// Marks the tails of the next entries. Returns whether it has reached the end.
+    fn mark_next(&mut self, entries_max: usize) -> Result<bool, KvError> {
         let mut entries = 0;
-        let is_done = self.tables.files().is_empty()
-            || self.cursor.advance(&self.tables, |_, _, stored| {
-                if let Some(pointer) = stored.tail {
-                    let marks = self.marks.entry(pointer.file).or_default();
-                    pointer.extents().for_each(|extent| marks.mark(extent));
+        self.cursor.advance(&self.tables, |_, _, stored| {
+            if let Some(pointer) = stored.tail {
+                let marks = self.marks.entry(pointer.file).or_default();
+                for extent in pointer.extents() {
+                    marks.mark(extent);
                 }
-                entries += 1;
-                Ok(entries < entries_max)
-            })?;
-        let usage = |(&file, bytes): (&u64, &Arc<u64>)| {
-            let (bytes, marks) = (**bytes, self.marks.get(&file));
-            let (live_bytes, uncompressed_bytes) =
-                marks.map_or((0, 0), |marks| (marks.live_bytes, marks.uncompressed_bytes));
-            assert!(
-                live_bytes <= bytes,
-                "expected at most {bytes} bytes in value file {file}, found {live_bytes}"
-            );
-            Usage { file, bytes, live_bytes, uncompressed_bytes }
-        };
-        Ok(is_done.then(|| self.tables.files().iter().map(usage).collect()))
+            }
+            entries += 1;
+            Ok(entries < entries_max)
+        })
+    }
+
+    fn usage(&self, file: u64, bytes: u64) -> Usage {
+        let marks = self.marks.get(&file);
+        let live_bytes = marks.map_or(0, |marks| marks.live_bytes);
+        let uncompressed_bytes = marks.map_or(0, |marks| marks.uncompressed_bytes);
+        assert!(
+            live_bytes <= bytes,
+            "expected at most {bytes} bytes in value file {file}, found {live_bytes}"
+        );
+        Usage { file, bytes, live_bytes, uncompressed_bytes }
     }
 }
 
 impl Marks {
     fn mark(&mut self, extent: Extent) {
-        let (word, bit) = (extent.ordinal as usize / 64, 1 << (extent.ordinal % 64));
+        let word = (extent.ordinal / u64::BITS) as usize;
+        let bit = 1 << (extent.ordinal % u64::BITS);
         self.seen.resize(self.seen.len().max(word + 1), 0);
         if self.seen[word] & bit == 0 {
             self.seen[word] |= bit;
@@ -141,6 +153,7 @@ pub fn choose_victims(
     mut room_bytes: u64,
 ) -> BTreeSet<u64> {
     let mut files = files.to_vec();
+    // The emptiest files come first.
     files.sort_by_key(|usage| u128::from(usage.live_bytes) * 1_000 / u128::from(usage.bytes.max(1)));
     let allowed = files.iter().map(|usage| usage.live_bytes).sum::<u64>() / 2 + 2 * layer_bytes;
     let mut dead: u64 = files.iter().map(Usage::dead_bytes).sum();
@@ -148,13 +161,15 @@ pub fn choose_victims(
     // compression would come out just as small, in every round.
     let would_grow = |usage: &Usage| is_small(usage.bytes.max(usage.uncompressed_bytes), layer_bytes);
     let merges_small = files.iter().filter(|usage| would_grow(usage)).count() >= SMALL_FILES_MAX;
+
     let mut victims = BTreeSet::new();
     for usage in files {
         let pays = dead > allowed && usage.dead_bytes() >= usage.live_bytes;
         let is_wanted =
             pays || (is_thorough && usage.dead_bytes() > 0) || (merges_small && would_grow(&usage));
         if is_wanted && usage.live_bytes <= room_bytes {
-            (room_bytes, dead) = (room_bytes - usage.live_bytes, dead - usage.dead_bytes());
+            room_bytes -= usage.live_bytes;
+            dead -= usage.dead_bytes();
             victims.insert(usage.file);
         }
     }

@@ -34,6 +34,7 @@ struct Cursor {
     /// The next block to read.
     next: Option<Place>,
     block: Slice,
+    /// The entries of the block that are within the span, and not taken yet.
     items: std::vec::IntoIter<DataBlockParsedItem>,
     key: Bytes,
     /// The place in the block; `None` for a tombstone.
@@ -61,6 +62,7 @@ impl MergedScan {
         if self.order.is_none() {
             self.order = Some(self.begin()?);
         }
+
         let Self { keys, direction, cursors, order, last } = self;
         let order = order.get_or_insert_default();
         while let Some(&first) = order.first() {
@@ -75,6 +77,7 @@ impl MergedScan {
                 order.remove(0);
                 continue;
             }
+
             // One run has most entries, so it usually stays in front.
             let is_ahead = |other: &&usize| compare(cursors, *direction, **other, first).is_lt();
             let passed = order[1..].iter().take_while(is_ahead).count();
@@ -172,6 +175,7 @@ impl Cursor {
             None => table.top_index()?,
         };
         let Some(located) = table.locate(&index, &place.key)? else { return Ok(()) };
+
         // The block may begin with older versions of the last key of the block before it.
         let mut start = keys.start.clone();
         match direction {
@@ -190,6 +194,7 @@ impl Cursor {
                 }
             }
         }
+
         if start >= keys.end {
             return Ok(());
         }

@@ -136,7 +136,7 @@ mod walk;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex},
 };
 
 use bytes::Bytes;
@@ -150,9 +150,8 @@ use self::{
     generation::Generation,
     jobs::BackgroundThreads,
     limits::{Limits, VALUE_FILES_MAX},
+    reads::LastHead,
     snapshot::FjallSnapshot,
-    tables::Tables,
-    value_pointer::Stored,
 };
 pub use self::{
     engine_state::{EngineTrouble, Job},
@@ -199,10 +198,9 @@ pub struct FjallKv {
     format: Arc<Format>,
     /// The number of the newest generation, live or staged.
     newest: u64,
+    /// Whether it has no threads, so that callers run its jobs.
     manual: bool,
-    /// The last entry of `Current` that was read without its tail, with its tables and key. A
-    /// change often needs the tail next, and a second search would cost as much as reading it.
-    last_head: Mutex<Option<(Weak<Tables>, Vec<u8>, Stored)>>,
+    last_head: Mutex<Option<LastHead>>,
 }
 
 /// Takes snapshots of an engine on other threads.
@@ -236,7 +234,8 @@ impl FjallViews {
     /// no room for a copy of the data, or the directory cannot be written. The engine stays usable.
     pub fn separate_values(&self) -> Result<(), KvError> {
         let tables = self.state.tables();
-        let (generation, format) = (tables.generation(), tables.generation().format());
+        let generation = tables.generation();
+        let format = generation.format();
         if format.separates_values() {
             return Ok(());
         }
@@ -266,7 +265,7 @@ impl FjallViews {
         self.state.size_bytes()
     }
 
-    /// The same without the data that [`FjallViews::defragment`] would remove: an estimate.
+    /// An estimate of that size without the data that [`FjallViews::defragment`] would remove.
     pub fn live_bytes(&self) -> u64 {
         self.state.live_bytes()
     }
@@ -316,11 +315,8 @@ impl FjallViews {
     pub fn set_limits(&self, pinned_bytes: u64, further_files: usize) {
         let table_files = further_files / 2;
         let value_files = (Limits::DEFAULT.value_files + further_files / 2).min(VALUE_FILES_MAX);
-        self.state.tables().generation().format().set_limits(Limits {
-            pinned_bytes,
-            value_files,
-            table_files,
-        });
+        let limits = Limits { pinned_bytes, value_files, table_files };
+        self.state.tables().generation().format().set_limits(limits);
     }
 
     /// Announces that the engine will be closed. Then a wait for a flush or compaction ends at its
@@ -399,6 +395,7 @@ impl Kv for FjallKv {
         staged.flush(true)?;
         sync_directory(&self.directory)?;
         make_live(staged.number, &staged.generation)?;
+
         self.state.with_snapshot(|visible| visible.tables.generation().retire(true));
         self.background.stop();
         self.state.replace(staged.view);
@@ -417,9 +414,8 @@ impl Kv for FjallKv {
     }
 
     fn excise(&mut self, record: RecordLoss<'_>) -> Result<(), KvError> {
-        self.excise_tables(record, Keep::IfNeeded)
-            .map(drop)
-            .inspect_err(|error| self.state.fail(error.clone()))
+        self.excise_tables(record, Keep::IfNeeded).inspect_err(|error| self.state.fail(error.clone()))?;
+        Ok(())
     }
 
     fn keep_original(&mut self, record: RecordLoss<'_>) -> Result<bool, KvError> {
@@ -595,7 +591,7 @@ mod tests {
         assert_eq!(kv.snapshot().tables.newest(), before.tables.newest(), "it is not shown yet");
         assert_eq!(list(&kv.snapshot()), [("a".into(), "2".into())]);
         assert_eq!(list(&before), [("a".into(), "1".into())]);
-        kv.state.install_flushed(frozen, Tables::of(&generation));
+        kv.state.install_flushed(frozen, tables::Tables::of(&generation));
         assert_eq!(list(&kv.snapshot()), [("a".into(), "2".into())]);
         assert_eq!(list(&before), [("a".into(), "1".into())]);
     }

@@ -27,7 +27,7 @@ use super::{
     original_marks::marked,
     recovery_check::{CheckedGeneration, has_content},
     snapshot::FjallSnapshot,
-    tree_format::KEYSPACES,
+    tree_format::{CATALOG, KEYSPACES},
 };
 
 const FIRST_GENERATION: u64 = 1;
@@ -57,37 +57,15 @@ impl CheckedStore {
     /// # Errors
     /// [`KvError::Damaged`] for damage that only another copy of the data repairs.
     pub fn of(directory: &Path) -> Result<Self, KvError> {
-        let (numbers, current) = (generations(directory)?, directory.join(CURRENT));
+        let numbers = generations(directory)?;
         let filled = numbers.iter().find(|number| has_content(&generation_path(directory, **number)));
         let live = match (read_current(directory)?, numbers.first(), filled) {
             (Current::Generation { number, separates_values }, ..) if numbers.contains(&number) => {
-                Some(match successor_of(directory, &numbers, number) {
-                    // The write of `CURRENT` was lost, or a crash came just before it.
-                    Some(successor) => {
-                        let error =
-                            damage(&current, format!("it names an original of generation {successor}"));
-                        Live { misnamed: Some(error), ..Live::check(directory, successor, separates_values)? }
-                    }
-                    None => Live::check(directory, number, separates_values)?,
-                })
+                Some(Live::named(directory, &numbers, number, separates_values)?)
             }
             (Current::Missing, None, _) | (Current::Creating, _, None) => None,
             (found, first, _) => {
-                let there =
-                    first.map_or("no generation".to_owned(), |first| format!("{GENERATION_PREFIX}{first}"));
-                let error = match found {
-                    Current::Generation { number, .. } => {
-                        let path = generation_path(directory, number);
-                        damage(&path, format!("{CURRENT} names it, and it does not exist"))
-                    }
-                    Current::Missing => damage(&current, format!("it is missing although there is {there}")),
-                    Current::Creating => {
-                        damage(&current, format!("it says `creating` although there is {there}"))
-                    }
-                    Current::Damaged(text) => {
-                        damage(&current, format!("expected a generation and its format, found {text:?}"))
-                    }
-                };
+                let error = misnaming(directory, found, first.copied());
                 Some(Live::newest_complete(directory, &numbers, error)?)
             }
         };
@@ -96,9 +74,10 @@ impl CheckedStore {
 
     /// The damage that [`CheckedStore::open`] repairs.
     pub fn damage(&self) -> impl Iterator<Item = &KvError> {
-        self.live
-            .iter()
-            .flat_map(|live| live.misnamed.iter().chain(live.generation.mends.iter().map(|mend| &mend.1)))
+        self.live.iter().flat_map(|live| {
+            let mended = live.generation.mends.iter().map(|(_, error)| error);
+            live.misnamed.iter().chain(mended)
+        })
     }
 
     /// Reads an entry of a space that has no values in value files, such as [`Space::Meta`].
@@ -106,7 +85,10 @@ impl CheckedStore {
     /// # Errors
     /// When a table cannot be read.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.live.as_ref().map_or(Ok(None), |live| live.generation.get(&prefixed(space, key)))
+        match &self.live {
+            Some(live) => live.generation.get(&prefixed(space, key)),
+            None => Ok(None),
+        }
     }
 
     /// Repairs and tidies the directory, and opens or creates the engine.
@@ -119,13 +101,14 @@ impl CheckedStore {
 
     pub(super) fn open_with(self, options: FjallOptions, manual: bool) -> Result<FjallKv, KvError> {
         let Self { directory, live } = self;
-        let (newest, separates_values) =
-            live.as_ref().map_or((FIRST_GENERATION, false), |live| (live.number, live.separates_values));
+        let newest = live.as_ref().map_or(FIRST_GENERATION, |live| live.number);
+        let separates_values = live.as_ref().is_some_and(|live| live.separates_values);
         let format = Arc::new(Format::new(&directory, newest, separates_values));
         let live = match live {
             Some(live) => live.open(&directory, &options, &format)?,
             None => create_first(&directory, &options, &format)?,
         };
+
         let state = Arc::new(EngineState::new(FjallSnapshot::of(&live)));
         state.originals().adopt(&live, None)?;
         let background = BackgroundThreads::start(&state, &live, options.layer_bytes, manual)?;
@@ -145,12 +128,30 @@ impl CheckedStore {
 impl FjallKv {
     pub(super) fn open_with(directory: &Path, options: FjallOptions, manual: bool) -> Result<Self, KvError> {
         let checked = CheckedStore::of(directory)?;
-        let damage = checked.damage().next().cloned();
-        damage.map_or_else(|| checked.open_with(options, manual), Err)
+        if let Some(damage) = checked.damage().next() {
+            return Err(damage.clone());
+        }
+        checked.open_with(options, manual)
     }
 }
 
 impl Live {
+    /// Checks the generation that `CURRENT` names, or the one that has taken over from it.
+    fn named(
+        directory: &Path,
+        numbers: &[u64],
+        number: u64,
+        separates_values: bool,
+    ) -> Result<Self, KvError> {
+        let Some(successor) = successor_of(directory, numbers, number) else {
+            return Live::check(directory, number, separates_values);
+        };
+        // The write of `CURRENT` was lost, or a crash came just before it.
+        let error =
+            damage(&directory.join(CURRENT), format!("it names an original of generation {successor}"));
+        Ok(Live { misnamed: Some(error), ..Live::check(directory, successor, separates_values)? })
+    }
+
     fn check(directory: &Path, number: u64, is_named_separating: bool) -> Result<Self, KvError> {
         let generation = CheckedGeneration::of(&generation_path(directory, number))?;
         let separates_values = is_named_separating || generation.get(&LEDGER_KEY)?.is_some();
@@ -161,16 +162,19 @@ impl Live {
 
     /// Finds the live generation without `CURRENT`, whose `error` stands if there is none.
     fn newest_complete(directory: &Path, numbers: &[u64], error: KvError) -> Result<Self, KvError> {
-        for number in numbers.iter().rev().filter(|it| successor_of(directory, numbers, **it).is_none()) {
-            match Live::check(directory, *number, false) {
-                // Only the last flush of a transfer writes this key.
-                Ok(live)
-                    if *number == FIRST_GENERATION || live.generation.get(&LIVE_BYTES_KEY)?.is_some() =>
-                {
-                    return Ok(Self { misnamed: Some(error), ..live });
-                }
-                Ok(_) | Err(KvError::Damaged { .. }) => {}
+        for &number in numbers.iter().rev() {
+            if successor_of(directory, numbers, number).is_some() {
+                continue;
+            }
+            let live = match Live::check(directory, number, false) {
+                Ok(live) => live,
+                Err(KvError::Damaged { .. }) => continue,
                 Err(error) => return Err(error),
+            };
+            // Only the last flush of a transfer writes this key.
+            let is_complete = number == FIRST_GENERATION || live.generation.get(&LIVE_BYTES_KEY)?.is_some();
+            if is_complete {
+                return Ok(Self { misnamed: Some(error), ..live });
             }
         }
         Err(error)
@@ -190,6 +194,7 @@ impl Live {
             point_to(directory, self.number, self.separates_values)?;
         }
         // A crash may have come just after the last original was released.
+
         format.update()?;
         // A `CURRENT` whose sync has failed could still go back to another generation.
         sync_directory(directory)?;
@@ -197,6 +202,23 @@ impl Live {
         needed.insert(self.number);
         remove_generations(directory, &needed)?;
         Ok(live)
+    }
+}
+
+/// The error for a `CURRENT` that names no generation of the directory, whose lowest is `first`.
+fn misnaming(directory: &Path, found: Current, first: Option<u64>) -> KvError {
+    let current = directory.join(CURRENT);
+    let there = first.map_or("no generation".to_owned(), |first| format!("{GENERATION_PREFIX}{first}"));
+    match found {
+        Current::Generation { number, .. } => {
+            let path = generation_path(directory, number);
+            damage(&path, format!("{CURRENT} names it, and it does not exist"))
+        }
+        Current::Missing => damage(&current, format!("it is missing although there is {there}")),
+        Current::Creating => damage(&current, format!("it says `creating` although there is {there}")),
+        Current::Damaged(text) => {
+            damage(&current, format!("expected a generation and its format, found {text:?}"))
+        }
     }
 }
 
@@ -218,7 +240,7 @@ pub fn new_catalog(
 ) -> Result<PathBuf, KvError> {
     let path = generation_path(directory, unused_generation(directory, FIRST_GENERATION)?);
     Generation::open(path.clone(), options, format)?.retire(false);
-    Ok(path.join(KEYSPACES).join("0"))
+    Ok(path.join(KEYSPACES).join(CATALOG))
 }
 
 fn create_first(

@@ -48,6 +48,7 @@ struct Original {
     number: u64,
     /// Snapshots from the time when it was live may still read it.
     former: Weak<Generation>,
+    /// Its content, once all its tables have had their lists of checksums.
     opened: Option<FjallSnapshot>,
 }
 
@@ -63,9 +64,12 @@ impl Originals {
             let former = former.filter(is_former).map_or_else(Weak::new, Arc::downgrade);
             state.kept.push(known.unwrap_or(Original { number, former, opened: None }));
         }
+
         drop(state);
         // A snapshot from another member has taken the place of all that these could supply.
-        before.into_iter().for_each(|original| original.remove(live, GenerationProof::Retired));
+        for original in before {
+            original.remove(live, GenerationProof::Retired);
+        }
         Ok(())
     }
 

@@ -53,7 +53,9 @@ fn install_hook() {
 
 /// Writes to standard error from another thread, because that output may be blocked.
 fn print(error: KvError) {
-    let (line, (printing, printed)) = (error.to_string(), mpsc::channel::<()>());
+    let line = error.to_string();
+    // Nothing is sent. The wait ends when the thread drops the sender.
+    let (printing, printed) = mpsc::channel::<()>();
     let _ = thread::Builder::new().spawn(move || {
         let _ = writeln!(io::stderr(), "{line}");
         drop(printing);

@@ -16,31 +16,38 @@ use super::{TailName, value_pointer::Pointer};
 /// Each takes 80 bytes. Further tails are searched for, or written again.
 const TAILS_MAX: usize = 1 << 15;
 
-/// The version of the tables of the last scan, and the places.
+/// The places, for the writer that adds them and the flush that takes them.
 #[derive(Default)]
-pub struct ReadTails(Mutex<(u64, Vec<(TailName, Pointer)>)>);
+pub struct ReadTails(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The version of the tables of the last scan.
+    scanned: u64,
+    tails: Vec<(TailName, Pointer)>,
+}
 
 impl ReadTails {
     /// Notes a sound tail to which this version of the tables points.
     pub fn add(&self, version: u64, name: TailName, pointer: Pointer) {
-        let (scanned, tails) = &mut *self.lock();
-        if version >= *scanned && tails.len() < TAILS_MAX {
-            tails.push((name, pointer));
+        let mut state = self.lock();
+        if version >= state.scanned && state.tails.len() < TAILS_MAX {
+            state.tails.push((name, pointer));
         }
     }
 
     /// Notes that a liveness scan of this version of the tables begins.
     pub fn begin_scan(&self, version: u64) {
-        *self.lock() = (version, Vec::new());
+        *self.lock() = State { scanned: version, tails: Vec::new() };
     }
 
     /// Returns the places, and forgets them. They are valid until the next scan begins.
     pub fn take(&self) -> FxHashMap<TailName, Pointer> {
-        let tails = std::mem::take(&mut self.lock().1);
+        let tails = std::mem::take(&mut self.lock().tails);
         tails.into_iter().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, (u64, Vec<(TailName, Pointer)>)> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

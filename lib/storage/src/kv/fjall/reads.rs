@@ -15,6 +15,21 @@ use super::{
 /// A longer tail is neither timed nor read ahead, because it takes long also from memory.
 const TAIL_BYTES_MAX: u32 = 32 << 10;
 
+/// The last entry of `Current` that was read without its tail. A change often needs the tail next,
+/// and a second search would cost as much as reading it.
+pub(super) struct LastHead {
+    /// The entry is valid only in these tables.
+    tables: Weak<Tables>,
+    key: Vec<u8>,
+    stored: Stored,
+}
+
+impl LastHead {
+    fn is_of(&self, tables: &Arc<Tables>, key: &[u8]) -> bool {
+        self.tables.as_ptr() == Arc::as_ptr(tables) && self.key == key
+    }
+}
+
 impl FjallViews {
     /// Whether the writer has lately waited for the disk to read keys.
     #[doc(hidden)]
@@ -27,19 +42,26 @@ impl FjallViews {
     #[doc(hidden)]
     pub fn read_ahead(&self, key: &[u8]) {
         let Err(tables) = self.state.look_up(Space::Current, key) else { return };
-        let entry = tables.peek(Space::Current, key).filter(|_| tables.has_pointers(Space::Current));
-        let stored = entry.and_then(|entry| Stored::decode(entry).ok());
-        let _ = stored.filter(has_short_tail).map(|stored| tables.whole(stored));
+        let Some(entry) = tables.peek(Space::Current, key) else { return };
+        if tables.has_pointers(Space::Current)
+            && let Ok(stored) = Stored::decode(entry)
+            && has_short_tail(&stored)
+        {
+            let _ = tables.whole(stored);
+        }
     }
 }
 
 impl FjallKv {
-    fn last_head(&self) -> MutexGuard<'_, Option<(Weak<Tables>, Vec<u8>, Stored)>> {
+    fn last_head(&self) -> MutexGuard<'_, Option<LastHead>> {
         self.last_head.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Runs a read, and counts it if it has waited for the disk.
     fn timed<T>(&self, read: impl FnOnce() -> T) -> T {
-        let (began, found, ended) = (Instant::now(), read(), Instant::now());
+        let began = Instant::now();
+        let found = read();
+        let ended = Instant::now();
         if has_waited_for_disk(ended - began) {
             self.state.slow_reads().add(began, ended);
         }
@@ -54,15 +76,15 @@ impl Reader for FjallKv {
             lookup => return snapshot::get(lookup, space, key),
         };
         let last = self.last_head().take();
-        let stored = match last
-            .filter(|(found_in, last, _)| found_in.as_ptr() == Arc::as_ptr(&tables) && last == key)
-        {
-            Some((.., stored)) => Some(stored),
+        let stored = match last.filter(|last| last.is_of(&tables, key)) {
+            Some(last) => Some(last.stored),
             None => self.timed(|| snapshot::stored(&tables, space, key))?,
         };
         let Some(stored) = stored else { return Ok(None) };
         let Some(pointer) = stored.tail else { return Ok(Some(stored.head)) };
-        let (is_short, read) = (has_short_tail(&stored), || tables.value(space, key, stored));
+
+        let is_short = has_short_tail(&stored);
+        let read = || tables.value(space, key, stored);
         let value = if is_short { self.timed(read) } else { read() }?;
         if let Some(name) = tables.tail_name(key, &value) {
             tables.generation().values().read_tails.add(tables.version(), name, pointer);
@@ -71,17 +93,18 @@ impl Reader for FjallKv {
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        match self.state.look_up(space, key) {
-            Err(tables) if space == Space::Current => {
-                Ok(self.timed(|| snapshot::stored(&tables, space, key))?.map(|stored| {
-                    if stored.tail.is_some() {
-                        *self.last_head() = Some((Arc::downgrade(&tables), key.to_vec(), stored.clone()));
-                    }
-                    stored.into_head()
-                }))
-            }
-            lookup => snapshot::get_head(lookup, space, key),
+        let tables = match self.state.look_up(space, key) {
+            Err(tables) if space == Space::Current => tables,
+            lookup => return snapshot::get_head(lookup, space, key),
+        };
+        let Some(stored) = self.timed(|| snapshot::stored(&tables, space, key))? else { return Ok(None) };
+
+        if stored.tail.is_some() {
+            let last =
+                LastHead { tables: Arc::downgrade(&tables), key: key.to_vec(), stored: stored.clone() };
+            *self.last_head() = Some(last);
         }
+        Ok(Some(stored.into_head()))
     }
 
     fn scan_heads(

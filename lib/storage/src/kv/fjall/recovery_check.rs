@@ -51,13 +51,21 @@ use super::{
     table_reader::{OpenTables, Run, look_up},
     tolerant_read::read_whole,
     tree_format::{
-        CONTENT, KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer,
-        has_sound_contents,
+        CATALOG, CONTENT, KEYSPACES, ListedTable, POINTER_BYTES, TABLES, TREE_POINTER, decode_manifest,
+        encode_pointer, has_sound_contents,
     },
 };
 
 /// The content of the file `version`.
 pub const FORMAT_MARKER: &[u8] = b"FJL\x03";
+/// An error quotes so many bytes of another content.
+const QUOTED_BYTES_MAX: usize = 16;
+/// The number of the catalog's keyspace.
+const CATALOG_ID: u64 = 0;
+/// The number that the keyspace of the content has in a new generation.
+const USUAL_CONTENT_ID: u64 = 1;
+/// Up to this level, fjall reads a table's filter and index when it opens the table.
+const PINNED_LEVEL_MAX: u8 = 1;
 /// The tables that a check keeps open.
 const OPEN_FILES_MAX: usize = 8;
 /// The beginnings of the names that NFS and FUSE give to a file that is removed while it is open.
@@ -72,6 +80,7 @@ pub struct CheckedGeneration {
     /// The damaged files that can be rebuilt, each with its error.
     pub mends: Vec<(Mend, KvError)>,
     has_journal: bool,
+    /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
     content: Tree,
     /// The files of a running engine change, which would look like damage.
@@ -90,25 +99,24 @@ impl CheckedGeneration {
     /// Checks a generation, and changes nothing.
     pub fn of(generation: &Path) -> Result<Self, KvError> {
         let mut mends = Vec::new();
-        let (lock, version) = (generation.join("lock"), generation.join("version"));
+        let lock = generation.join("lock");
+        let version = generation.join("version");
         let _lock = or_mend(Lock::acquire(&lock), Mend::File(lock, Vec::new()), &mut mends)?;
         or_mend(check_format(&version), Mend::File(version, FORMAT_MARKER.to_vec()), &mut mends)?;
         let has_journal = check_journals(generation, &mut mends)?;
+
         let keyspaces = generation.join(KEYSPACES);
-        let catalog = Tree::check(keyspaces.join("0"), read_manifest)
+        let catalog = Tree::check(keyspaces.join(CATALOG), read_manifest)
             .and_then(|catalog| Ok((content_keyspace(&keyspaces, &catalog)?, catalog.leftovers)));
-        let usual = (keyspaces.join("1"), Vec::new());
+        let usual = (keyspaces.join(USUAL_CONTENT_ID.to_string()), Vec::new());
         let (directory, mut leftovers) = match catalog {
             // A new catalog names only the usual keyspace, and fjall would delete any other.
-            Err(error) if keyspace_numbers(&keyspaces)?.filter(|id| *id > 0).ne([1]) => return Err(error),
+            Err(error) if keyspaces_beside_catalog(&keyspaces)?.ne([USUAL_CONTENT_ID]) => return Err(error),
             catalog => or_mend(catalog, Mend::Catalog, &mut mends)?.unwrap_or(usual),
         };
-        let content = Tree::check(directory, |tree| {
-            read_manifest(tree).or_else(|error| {
-                let (path, bytes, tables) = spare_manifest::mend(tree).ok_or_else(|| error.clone())?;
-                or_mend::<()>(Err(error), Mend::File(path, bytes), &mut mends).map(|_| tables)
-            })
-        })?;
+
+        let content = Tree::check(directory, |tree| read_or_mend_manifest(tree, &mut mends))?;
+
         leftovers.extend(content.leftovers.iter().cloned());
         Ok(Self { path: generation.to_owned(), mends, has_journal, leftovers, content, _lock })
     }
@@ -128,7 +136,8 @@ impl CheckedGeneration {
                     replace_file_through(&fresh, path, content).map_err(failed("rebuilding", path))?;
                 }
                 Mend::Catalog => {
-                    let (new, catalog) = (new_catalog()?, self.path.join(KEYSPACES).join("0"));
+                    let new = new_catalog()?;
+                    let catalog = self.path.join(KEYSPACES).join(CATALOG);
                     if catalog.exists() {
                         let aside = new.with_extension("damaged");
                         fs::rename(&catalog, aside).map_err(failed("moving", &catalog))?;
@@ -138,14 +147,17 @@ impl CheckedGeneration {
                 }
             }
         }
+
         for leftover in &self.leftovers {
             remove_file(leftover, Proof::RemovedBefore).map_err(failed("removing", leftover))?;
         }
+
         for table in &self.content.tables {
             if let Some(checksums) = &table.new_checksums {
                 checksums.save(&table.table.path, table.table.checksum().into_u128());
             }
         }
+
         if !self.has_journal {
             let journal = self.path.join("0.jnl");
             File::create_new(&journal).map_err(failed("creating", &journal))?;
@@ -160,7 +172,7 @@ pub fn has_content(generation: &Path) -> bool {
     let keyspaces = generation.join(KEYSPACES);
     let has_tables =
         |id| list(&keyspaces.join(format!("{id}/tables"))).is_ok_and(|tables| !tables.is_empty());
-    keyspace_numbers(&keyspaces).is_ok_and(|ids| ids.filter(|id| *id > 0).any(has_tables))
+    keyspaces_beside_catalog(&keyspaces).is_ok_and(|mut ids| ids.any(has_tables))
 }
 
 /// The result of a check. If that has found damage, the `mend` is noted instead.
@@ -178,11 +190,20 @@ fn or_mend<T>(
     }
 }
 
-fn keyspace_numbers(keyspaces: &Path) -> Result<impl Iterator<Item = u64>, KvError> {
-    Ok(list(keyspaces)?
-        .into_iter()
-        .filter(|entry| !entry.kind.is_file())
-        .filter_map(|entry| number(&entry.name)))
+/// The tables of a tree. If its pointer or its manifest is damaged, they are from the spare copy.
+fn read_or_mend_manifest(tree: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result<Vec<ListedTable>, KvError> {
+    let error = match read_manifest(tree) {
+        Ok(tables) => return Ok(tables),
+        Err(error) => error,
+    };
+    let Some(mended) = spare_manifest::mend(tree) else { return Err(error) };
+    or_mend::<()>(Err(error), Mend::File(mended.path, mended.content), mends)?;
+    Ok(mended.tables)
+}
+
+fn keyspaces_beside_catalog(keyspaces: &Path) -> Result<impl Iterator<Item = u64>, KvError> {
+    let directories = list(keyspaces)?.into_iter().filter(|entry| !entry.kind.is_file());
+    Ok(directories.filter_map(|entry| number(&entry.name)).filter(|id| *id != CATALOG_ID))
 }
 
 struct Lock(File);
@@ -222,7 +243,8 @@ fn check_format(path: &Path) -> Result<(), KvError> {
     if found == FORMAT_MARKER {
         return Ok(());
     }
-    let (expected, found) = (FORMAT_MARKER.escape_ascii(), found[..found.len().min(16)].escape_ascii());
+    let expected = FORMAT_MARKER.escape_ascii();
+    let found = found[..found.len().min(QUOTED_BYTES_MAX)].escape_ascii();
     Err(damaged(path, format!("expected \"{expected}\", found \"{found}\"")))
 }
 
@@ -258,7 +280,7 @@ fn content_keyspace(keyspaces: &Path, catalog: &Tree) -> Result<PathBuf, KvError
     for entry in list(keyspaces)? {
         match number(&entry.name) {
             _ if entry.kind.is_file() => {}
-            Some(0) => {}
+            Some(CATALOG_ID) => {}
             Some(id) if content.is_none() && catalog.names_content(id)? => content = Some(entry.path),
             Some(_) if catalog.tables.is_empty() => {
                 let pointer = catalog.directory.join(TREE_POINTER);
@@ -267,7 +289,7 @@ fn content_keyspace(keyspaces: &Path, catalog: &Tree) -> Result<PathBuf, KvError
             _ => return Err(foreign(&entry.path)),
         }
     }
-    content.ok_or_else(|| missing(&keyspaces.join("1")))
+    content.ok_or_else(|| missing(&keyspaces.join(USUAL_CONTENT_ID.to_string())))
 }
 
 /// A tree whose files have passed the checks.
@@ -293,12 +315,14 @@ impl Tree {
                 return Err(foreign(&path));
             }
         }
+
         let listed = list_tables(&directory)?;
         let leftovers = check_table_names(&directory.join(TABLES))?;
-        let is_catalog = directory.ends_with("0");
+        let is_catalog = directory.ends_with(CATALOG);
         let check = |listed| CheckedTable::of(&directory, listed, is_catalog)?.with_pinned_blocks(listed);
         let tables: Vec<CheckedTable> = listed.iter().map(check).collect::<Result<_, _>>()?;
         check_order(&tables)?;
+
         let readers = OpenTables::new(
             0,
             Arc::new(Cache::with_capacity_bytes(0)),
@@ -366,7 +390,7 @@ impl CheckedTable {
 
     /// Checks the filter and the index too, if fjall reads them when it opens the table.
     fn with_pinned_blocks(self, listed: &ListedTable) -> Result<Self, KvError> {
-        if listed.level <= 1 {
+        if listed.level <= PINNED_LEVEL_MAX {
             open_table(&self.table.path, listed, true)?;
         }
         Ok(self)
@@ -375,7 +399,10 @@ impl CheckedTable {
 
 /// Opens the tables of the tree of an original, in the order of its manifest.
 pub fn open_tables(tree: &Path) -> Result<Vec<Table>, KvError> {
-    let listed = read_manifest(tree).or_else(|error| Ok(spare_manifest::mend(tree).ok_or(error)?.2))?;
+    let listed = match read_manifest(tree) {
+        Ok(listed) => listed,
+        Err(error) => spare_manifest::mend(tree).ok_or(error)?.tables,
+    };
     listed.iter().map(|listed| Ok(CheckedTable::of(tree, listed, false)?.table)).collect()
 }
 
@@ -446,7 +473,10 @@ fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
     let pointer_path = tree.join(TREE_POINTER);
     let pointer = fs::read(&pointer_path).map_err(unreadable(&pointer_path))?;
     let Some(version) = pointer.first_chunk().copied().map(u64::from_le_bytes) else {
-        return Err(damaged(&pointer_path, format!("expected 25 bytes, found {}", pointer.len())));
+        return Err(damaged(
+            &pointer_path,
+            format!("expected {POINTER_BYTES} bytes, found {}", pointer.len()),
+        ));
     };
     let path = tree.join(format!("v{version}"));
     // It is unknown which of the two files is wrong.

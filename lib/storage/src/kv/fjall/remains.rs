@@ -57,27 +57,19 @@ impl Remains {
         mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
         restore_tables(scratch)?;
         let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
-        let (mut tables, mut lost, mut are_flushes) = (BTreeSet::new(), Vec::new(), true);
+        let mut tables = BTreeSet::new();
+        let mut lost = Vec::new();
+        let mut are_flushes = true;
         let mut engine = loop {
             let (what, cause) = match open_with_metadata(scratch) {
                 Ok(engine) => break engine,
                 Err(KvError::Damaged { what, cause }) => (PathBuf::from(what), cause),
                 Err(error) => return Err(error),
             };
+
             // The error of a read does not name its table.
-            let is_broken = |table: &Path| {
-                let is_sound =
-                    |it: Listed<'_>| matches!(BlockChecksums::of_file(table, it.checksum), Ok(Some(_)));
-                Listed::of(table).is_some_and(|listed| !is_sound(listed))
-            };
-            let broken = match is_table(&what) {
-                true => vec![what.clone()],
-                false => links
-                    .iter()
-                    .filter(|it| is_table(it) && !is_in_original(it, scratch) && is_broken(it))
-                    .cloned()
-                    .collect(),
-            };
+            let broken = if is_table(&what) { vec![what.clone()] } else { broken_tables(&links, scratch) };
+
             let mut has_changed = false;
             for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
                 let Some(listed) = Listed::of(table) else { continue };
@@ -121,11 +113,14 @@ impl FjallKv {
 fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
     let engine = CheckedStore::of(directory)?.open_with(FjallOptions::default(), true)?;
     for space in [Space::Lease, Space::Meta, Space::Count] {
-        engine.scan(space, Span::ALL, Direction::Forward).try_for_each(|entry| entry.map(drop))?;
+        for entry in engine.scan(space, Span::ALL, Direction::Forward) {
+            entry?;
+        }
     }
     Ok(engine)
 }
 
+/// Copies the small files of a directory, and links the large ones. Adds the links to `links`.
 fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     fs::create_dir_all(to)?;
     // The opening misses what cannot be listed, and says whether it needs that.
@@ -151,6 +146,17 @@ fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
+/// The tables among the `links` of the engine in `directory` that fail their checksums.
+fn broken_tables(links: &[PathBuf], directory: &Path) -> Vec<PathBuf> {
+    let live_tables = links.iter().filter(|link| is_table(link) && !is_in_original(link, directory));
+    live_tables.filter(|table| is_broken(table)).cloned().collect()
+}
+
+fn is_broken(table: &Path) -> bool {
+    let Some(listed) = Listed::of(table) else { return false };
+    !matches!(BlockChecksums::of_file(table, listed.checksum), Ok(Some(_)))
+}
+
 fn is_table(path: &Path) -> bool {
     path.parent().is_some_and(|tables| tables.ends_with(TABLES))
 }
@@ -166,10 +172,12 @@ fn is_in_original(path: &Path, directory: &Path) -> bool {
 fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result<Vec<Span>, KvError> {
     let Listed { tree, version, manifest, id, checksum, .. } = listed;
     let all = Span { start: Bytes::from_static(&[0]), end: None };
-    let mut bytes = Vec::new();
-    if keeps_blocks {
-        bytes = read_whole(table, false).map_err(failed("reading", table))?.bytes;
-    }
+    let mut bytes = if keeps_blocks {
+        read_whole(table, false).map_err(failed("reading", table))?.bytes
+    } else {
+        Vec::new()
+    };
+
     let remnant =
         inspect(&mut bytes, checksum, BlockChecksums::load(table, checksum).as_ref()).into_remnant();
     let Entries { mut sound, mut lost } = remnant.entries(&bytes, all.clone());
@@ -180,6 +188,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
     if sound.is_empty() || !remnant.is_trusted {
         lost = vec![all];
     }
+
     let changed = if sound.is_empty() {
         without_table(&manifest, id)
     } else {
@@ -187,6 +196,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
         remove_file(table, Proof::FollowsFromOthers).map_err(failed("removing", table))?;
         with_checksum(&manifest, checksum, write_table(table, id, sound)?)
     };
+
     let manifest = changed.ok_or_else(|| damaged(tree, "expected a list of tables, found none"))?;
     replace_file(&tree.join(TREE_POINTER), &encode_pointer(version, &manifest))
         .and_then(|()| replace_file(&tree.join(format!("v{version}")), &manifest))
@@ -207,11 +217,14 @@ struct Listed<'a> {
 
 impl<'a> Listed<'a> {
     fn of(table: &'a Path) -> Option<Self> {
-        let (tree, id) = (table.parent()?.parent()?, table.file_name()?.to_str()?.parse().ok()?);
-        if let Some((path, content, _)) = spare_manifest::mend(tree) {
-            replace_file(&path, &content).ok()?;
+        let tree = table.parent()?.parent()?;
+        let id = table.file_name()?.to_str()?.parse().ok()?;
+        if let Some(mended) = spare_manifest::mend(tree) {
+            replace_file(&mended.path, &mended.content).ok()?;
         }
-        let version = u64::from_le_bytes(*fs::read(tree.join(TREE_POINTER)).ok()?.first_chunk()?);
+
+        let pointer = fs::read(tree.join(TREE_POINTER)).ok()?;
+        let version = u64::from_le_bytes(*pointer.first_chunk()?);
         let manifest = fs::read(tree.join(format!("v{version}"))).ok()?;
         let all = decode_manifest(&manifest)?;
         let listed = all.iter().find(|listed| listed.id == id)?;

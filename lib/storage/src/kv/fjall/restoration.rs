@@ -19,7 +19,7 @@ use super::{
     spare_manifest::{self, read_both, verify},
     tolerant_read::read_whole,
     tree_format::{
-        KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_table,
+        CATALOG, KEYSPACES, ListedTable, TABLES, TREE_POINTER, decode_manifest, encode_pointer, with_table,
     },
 };
 
@@ -37,10 +37,12 @@ pub fn restore_tables(directory: &Path) -> Result<usize, KvError> {
         let keyspaces = generation_path(directory, *number).join(KEYSPACES);
         let trees = fs::read_dir(keyspaces).into_iter().flatten().flatten();
         // The catalog is rebuilt as a whole.
-        for tree in trees.filter(|tree| tree.file_name() != "0").map(|tree| tree.path()) {
+        for tree in trees.filter(|tree| tree.file_name() != CATALOG).map(|tree| tree.path()) {
             let Some(mut manifest) = Manifest::of(tree) else { continue };
             for table in decode_manifest(&manifest.bytes).unwrap_or_default() {
-                restored += usize::from(manifest.restore(&table) == Ok(true));
+                if manifest.restore(&table) == Ok(true) {
+                    restored += 1;
+                }
             }
         }
     }
@@ -62,8 +64,8 @@ impl Manifest {
             both = read(&tree.join(spare_manifest::SPARE));
         }
         let both = both?;
-        let (version, _, bytes) = verify(&both)?;
-        Some(Self { tree, version, bytes: bytes.to_vec() })
+        let verified = verify(&both)?;
+        Some(Self { tree, version: verified.version, bytes: verified.manifest.to_vec() })
     }
 
     /// Returns whether the table was damaged, and is sound now.
@@ -72,21 +74,22 @@ impl Manifest {
         if let Ok(Some(_)) = BlockChecksums::of_file(&path, listed.checksum) {
             return Ok(false);
         }
+
         let mut content = read_whole(&path, false).map_err(failed("reading", &path))?;
         let checksums = BlockChecksums::load(&path, listed.checksum);
         let inspection = inspect(&mut content.bytes, listed.checksum, checksums.as_ref());
-        if matches!(inspection, Inspection::Sound(_))
-            && content.error.is_none()
-            && restore_table(&path, &content.bytes, listed.checksum).is_ok()
-        {
+        let is_corrected = matches!(inspection, Inspection::Sound(_)) && content.error.is_none();
+        if is_corrected && restore_table(&path, &content.bytes, listed.checksum).is_ok() {
             return Ok(true);
         }
+
         let remnant = inspection.into_remnant();
         let Entries { sound, lost } = remnant.entries(&content.bytes, Span::ALL);
         let is_own = remnant.is_trusted && remnant.table_id(&content.bytes).is_none_or(|id| id == listed.id);
         if !is_own || !lost.is_empty() || sound.is_empty() {
             return Ok(false);
         }
+
         let id = self.unused_id()?;
         let checksum = write_table(&self.table_path(id), id, sound)?;
         let bytes = with_table(&self.bytes, listed, id, checksum);

@@ -9,25 +9,31 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{memtable::Memtable, tables::Tables};
 
 #[derive(Default)]
-pub struct Retired(Mutex<(Vec<Arc<Tables>>, Vec<Memtable>)>);
+pub struct Retired(Mutex<Kept>);
+
+#[derive(Default)]
+struct Kept {
+    tables: Vec<Arc<Tables>>,
+    memtables: Vec<Memtable>,
+}
 
 impl Retired {
     pub fn add(&self, tables: Arc<Tables>, memtables: impl IntoIterator<Item = Memtable>) {
-        let mut retired = self.lock();
-        retired.0.push(tables);
-        retired.1.extend(memtables);
+        let mut kept = self.lock();
+        kept.tables.push(tables);
+        kept.memtables.extend(memtables);
     }
 
     /// Drops those without a reader. Returns whether others are left.
     pub fn release(&self) -> bool {
-        let mut retired = self.lock();
+        let mut kept = self.lock();
         // The lock is held, so that no other call returns before these files are gone.
-        retired.0.retain(|tables| Arc::strong_count(tables) > 1);
-        retired.1.retain(Memtable::is_shared);
-        !retired.0.is_empty() || !retired.1.is_empty()
+        kept.tables.retain(|tables| Arc::strong_count(tables) > 1);
+        kept.memtables.retain(Memtable::is_shared);
+        !kept.tables.is_empty() || !kept.memtables.is_empty()
     }
 
-    fn lock(&self) -> MutexGuard<'_, (Vec<Arc<Tables>>, Vec<Memtable>)> {
+    fn lock(&self) -> MutexGuard<'_, Kept> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -49,6 +49,7 @@ pub struct ScanCache(Mutex<Inner>);
 struct Inner {
     /// The entries, by the start of their spans.
     pages: BTreeMap<Bytes, Arc<Page>>,
+    /// The size of all pages.
     bytes: usize,
     /// How often something was not cached since the cache is full.
     uncached: usize,
@@ -104,12 +105,14 @@ impl ScanCache {
             }
             *inner = Inner::default();
         }
+
         let before = inner.pages.range::<Bytes, _>(..=&start).next_back();
         let after = inner.pages.range::<Bytes, _>(&start..).next();
         if before.is_some_and(|(_, page)| page.end > start) || after.is_some_and(|(next, _)| *next < end) {
             // Another scan has read the same entries meanwhile.
             return;
         }
+
         let merged = before.filter(|(_, page)| page.end == start && page.entries.len() < SMALL_PAGE_ENTRIES);
         let (start, page) = match merged {
             Some((first, page)) if entries.len() < SMALL_PAGE_ENTRIES => {
@@ -140,9 +143,17 @@ pub struct CachedScan<F, I> {
 
 enum Source<I> {
     None,
-    Page(Arc<Page>, usize),
-    /// A gap between pages: its entries, the new page, and the end of the gap.
-    Tables(I, Option<NewPage>, Option<Bytes>),
+    /// A page, with the index of its next entry.
+    Page {
+        page: Arc<Page>,
+        at: usize,
+    },
+    /// A gap between pages, up to `end`. What is read of it goes to `new_page`, if there is one.
+    Tables {
+        entries: I,
+        new_page: Option<NewPage>,
+        end: Option<Bytes>,
+    },
 }
 
 /// A new page. It is added to the cache when it is dropped.
@@ -179,17 +190,18 @@ where
         self.source = match self.pages.lookup(&start) {
             Lookup::Page(page) => {
                 let at = page.entries.partition_point(|(key, _)| *key < start);
-                Source::Page(page, at)
+                Source::Page { page, at }
             }
             Lookup::Gap { next, is_full } => {
                 let end = match (next, &self.left.end) {
                     (Some(next), Some(end)) => Some(next.min(end.clone())),
                     (next, end) => next.or_else(|| end.clone()),
                 };
-                let tables = (self.read)(Span { start: start.clone(), end: end.clone() });
+                let entries = (self.read)(Span { start: start.clone(), end: end.clone() });
                 let pages = Arc::clone(&self.pages);
                 let new_page = NewPage { pages, start, read: Vec::new(), end: None };
-                Source::Tables(tables, (self.cacheable > 0 && !is_full).then_some(new_page), end)
+                let is_cached = self.cacheable > 0 && !is_full;
+                Source::Tables { entries, new_page: is_cached.then_some(new_page), end }
             }
         };
     }
@@ -198,7 +210,7 @@ where
     fn next_of_source(&mut self) -> Option<Result<Entry, KvError>> {
         match &mut self.source {
             Source::None => None,
-            Source::Page(page, at) => {
+            Source::Page { page, at } => {
                 let entry = page.entries.get(*at).cloned();
                 *at += 1;
                 if entry.is_none() {
@@ -206,7 +218,7 @@ where
                 }
                 entry.map(Ok)
             }
-            Source::Tables(tables, new_page, end) => match tables.next() {
+            Source::Tables { entries, new_page, end } => match entries.next() {
                 Some(Ok(entry)) => {
                     if let Some(page) = new_page {
                         page.read.push(entry.clone());

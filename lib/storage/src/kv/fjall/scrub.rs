@@ -24,7 +24,7 @@ use super::{
     table_reader::TableReader,
     tables::Tables,
     tolerant_read::{PIECE_BYTES, read, read_whole},
-    value_pointer::{Extent, Stored},
+    value_pointer::{Extent, Pointer, Stored},
 };
 
 /// About the memory of a tail that a walk over the pointers has collected. A walk takes as much as
@@ -67,6 +67,7 @@ struct Pass<'p> {
     state: &'p EngineState,
     pace: Pace<'p>,
     result: Scrubbed,
+    /// Whether `pace` has asked to stop.
     is_ended: bool,
 }
 
@@ -91,6 +92,7 @@ pub fn mend(state: &EngineState, reader: &TableReader) -> bool {
     if content.error.is_some() {
         return false;
     }
+
     let Inspection::Sound(checksums) =
         inspect(&mut content.bytes, reader.file_checksum(), reader.checksums())
     else {
@@ -99,6 +101,7 @@ pub fn mend(state: &EngineState, reader: &TableReader) -> bool {
     if restore_table(path, &content.bytes, reader.file_checksum()).is_err() {
         return false;
     }
+
     checksums.save(path, reader.file_checksum());
     reader.trust(checksums);
     state.count_mended(1);
@@ -150,8 +153,10 @@ impl Pass<'_> {
         let generation = Arc::clone(self.state.tables().generation());
         let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
         let mut tails_max = (memory / BYTES_PER_TAIL).max(1) as usize;
+        // Each round collects the lowest tails behind this one, as many as fit into the memory.
         let mut after = None;
         drop(generation);
+
         loop {
             let walked = Arc::downgrade(self.state.tables().generation());
             let mut tails = BTreeSet::new();
@@ -159,13 +164,17 @@ impl Pass<'_> {
             self.walk(|_, _, _, stored| {
                 pointers += usize::from(stored.tail.is_some());
                 for tail in tails_of(&stored).filter(|tail| is_wanted(tail.file) && Some(*tail) > after) {
-                    if tails.len() < tails_max {
+                    let is_among_lowest =
+                        tails.len() < tails_max || tails.last().is_some_and(|last| tail < *last);
+                    if is_among_lowest {
                         tails.insert(tail);
-                    } else if tails.last().is_some_and(|last| tail < *last) && tails.insert(tail) {
+                    }
+                    if tails.len() > tails_max {
                         tails.pop_last();
                     }
                 }
             })?;
+
             let damaged = self.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
             if !is_of(&self.state.tables(), &walked) && !self.is_ended {
                 continue;
@@ -178,6 +187,7 @@ impl Pass<'_> {
                     }
                 })?;
             }
+
             if tails.len() < tails_max || self.is_ended {
                 return Ok(());
             }
@@ -191,19 +201,23 @@ impl Pass<'_> {
     fn walk(&mut self, mut visit: impl FnMut(&Tables, Space, &[u8], Stored)) -> Result<(), KvError> {
         let mut cursor = Cursor::default();
         while !self.is_ended {
-            let (tables, mut entries) = (self.state.tables(), 0);
-            let is_done = tables.files().is_empty()
-                || match cursor.advance(&tables, |space, key, stored| {
-                    visit(&tables, space, key, stored);
-                    entries += 1;
-                    Ok(entries < STEP_ENTRIES)
-                }) {
-                    Err(KvError::Damaged { .. }) => {
-                        self.result.has_skipped_values = true;
-                        true
-                    }
-                    is_done => is_done?,
-                };
+            let tables = self.state.tables();
+            let mut entries = 0;
+            let visit_entry = |space, key: &[u8], stored| {
+                visit(&tables, space, key, stored);
+                entries += 1;
+                Ok(entries < STEP_ENTRIES)
+            };
+            let advanced =
+                if tables.files().is_empty() { Ok(true) } else { cursor.advance(&tables, visit_entry) };
+            let is_done = match advanced {
+                Err(KvError::Damaged { .. }) => {
+                    self.result.has_skipped_values = true;
+                    true
+                }
+                is_done => is_done?,
+            };
+
             drop(tables);
             if !self.count(entries * ENTRY_BYTES) || is_done {
                 break;
@@ -223,6 +237,7 @@ impl Pass<'_> {
             let near = tails.partition_point(|tail| tail.file == file && tail.offset < start + PIECE_BYTES);
             let (piece, rest) = tails.split_at(near);
             tails = rest;
+
             let tables = self.state.tables();
             if !tables.files().contains_key(&file) || !is_of(&tables, walked) {
                 continue;
@@ -231,15 +246,16 @@ impl Pass<'_> {
             let path = folder.file_path(file);
             let end = piece.iter().map(|tail| tail.place().end).max().unwrap_or(start);
             let bytes = read(&path, start..end, true).map_err(failed("reading", &path))?.bytes;
+
             for tail in piece {
                 if tail.matches(&bytes[(tail.offset - start) as usize..][..tail.bytes as usize]) {
                     continue;
                 }
                 self.result.damaged += 1;
                 let cached = read(&path, tail.place(), false).map_err(failed("reading", &path))?.bytes;
-                if !tail.matches(&cached)
-                    || folder.restore(file, tail.offset, &cached, tail.checksum).is_err()
-                {
+                let is_restored = tail.matches(&cached)
+                    && folder.restore(file, tail.offset, &cached, tail.checksum).is_ok();
+                if !is_restored {
                     // A file that was deleted can still be read while it is open.
                     folder.close(file);
                     damaged.insert(*tail);
@@ -255,6 +271,10 @@ impl Pass<'_> {
 }
 
 impl Tail {
+    fn of(file: u64, extent: Extent) -> Self {
+        Self { file, offset: extent.offset, bytes: extent.stored_bytes, checksum: extent.checksum }
+    }
+
     fn place(&self) -> Range<u64> {
         self.offset..self.offset + u64::from(self.bytes)
     }
@@ -270,7 +290,6 @@ fn is_of(tables: &Tables, generation: &Weak<Generation>) -> bool {
 }
 
 fn tails_of(stored: &Stored) -> impl Iterator<Item = Tail> + use<> {
-    let tail =
-        |file, it: Extent| Tail { file, offset: it.offset, bytes: it.stored_bytes, checksum: it.checksum };
-    stored.tail.into_iter().flat_map(move |pointer| pointer.extents().map(move |it| tail(pointer.file, it)))
+    let of_pointer = |pointer: Pointer| pointer.extents().map(move |extent| Tail::of(pointer.file, extent));
+    stored.tail.into_iter().flat_map(of_pointer)
 }

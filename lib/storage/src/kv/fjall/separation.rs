@@ -69,6 +69,7 @@ pub fn flush(
         let growth = tables.effect(&writes).growth;
         return generation.flush(writes, growth, is_last, None);
     }
+
     let values = generation.values();
     let mut separator = Separator {
         tables,
@@ -81,10 +82,16 @@ pub fn flush(
         read: values.read_tails.take(),
         replaced: [None, None],
     };
+
     separator.separate(generation.format().layout(), &mut writes)?;
-    separator.writers.iter_mut().try_for_each(Writer::sync)?;
+    for writer in &mut separator.writers {
+        writer.sync()?;
+    }
     let written = Vec::from_iter(separator.writers.into_iter().filter_map(Writer::keep));
-    written.iter().for_each(|&(number, bytes)| values.ledger().add(number, bytes));
+    for file in &written {
+        values.ledger().add(file.number, file.bytes);
+    }
+
     let effect = tables.effect(&writes);
     let ledger = is_last.then(|| values.ledger().encode(effect.released));
     let before = generation.newest();
@@ -93,24 +100,29 @@ pub fn flush(
         values.ledger().mark_durable(effect.released);
         return result;
     }
-    written.iter().for_each(|&(number, _)| values.ledger().note_failure(number, before));
+
+    for file in &written {
+        values.ledger().note_failure(file.number, before);
+    }
     if generation.is_settled_at(before) {
         // Each attempt on a full disk would leave another file.
         values.ledger().discard_failed(before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
         // A crash may still bring the table back. The files are left to a later attempt, or a scan.
-        values.ledger().released_bytes += written.iter().map(|(_, bytes)| bytes).sum::<u64>();
+        values.ledger().released_bytes += written.iter().map(|file| file.bytes).sum::<u64>();
     }
     result
 }
 
 /// Where a whole value is divided, if its tail belongs in a value file.
 pub fn long_tail(layout: Layout, space: Space, key: &Bytes, value: &Bytes) -> Option<Split> {
-    let split = (value.len() >= TAIL_BYTES_MIN).then(|| layout(space, key, value))??;
-    (TAIL_BYTES_MIN..=u32::MAX as usize)
-        .contains(&value.len().checked_sub(split.head_bytes)?)
-        .then_some(split)
+    if value.len() < TAIL_BYTES_MIN {
+        return None;
+    }
+    let split = layout(space, key, value)?;
+    let tail_bytes = value.len().checked_sub(split.head_bytes)?;
+    (TAIL_BYTES_MIN..=u32::MAX as usize).contains(&tail_bytes).then_some(split)
 }
 
 struct Separator<'a> {
@@ -123,6 +135,7 @@ struct Separator<'a> {
     past_bytes: u64,
     /// The tails that have a place by now.
     written: FxHashMap<TailName, (Bytes, Pointer)>,
+    /// The places of the tails that the store has just read (`read_tails.rs`).
     read: FxHashMap<TailName, Pointer>,
     /// The memtable's keys of `Log`.
     logged: FxHashSet<TailName>,
@@ -142,9 +155,13 @@ impl Separator<'_> {
             self.logged.reserve(log.len());
             self.logged.extend(log.iter().filter_map(|write| TailName::try_from(&write.key[..]).ok()));
         }
+
         let mut entries = Arena::default();
         for Write { space, key, value } in rest.iter_mut().chain(log) {
-            let Some(value) = value.as_mut().filter(|_| SEPARATED_SPACES.contains(space)) else { continue };
+            let Some(value) = value else { continue };
+            if !SEPARATED_SPACES.contains(space) {
+                continue;
+            }
             if let Some(layout) = layout
                 && let Some(Split { head_bytes, name, .. }) = long_tail(layout, *space, key, value)
             {
@@ -170,7 +187,8 @@ impl Separator<'_> {
         if let Some((_, pointer)) = self.written.get(&name).filter(|(written, _)| is_same(written)) {
             return Ok(*pointer);
         }
-        let read = self.read.get(&name).copied().filter(|_| space == Space::Past);
+
+        let read = if space == Space::Past { self.read.get(&name).copied() } else { None };
         let candidate = match space {
             _ if read.is_some() => read,
             // An entry of `Log` in the memtable hides the one in the tables.
@@ -180,6 +198,7 @@ impl Separator<'_> {
             Space::Past => self.replaced(layout, tail.len() < REPLACED_BYTES_MIN).get(&name).copied(),
             _ => None,
         };
+
         let is_usable = |pointer: &Pointer| {
             let copy = || self.tables.whole(Stored { head: Bytes::new(), tail: Some(*pointer) });
             let is_verified = read.is_some() && is_plain_copy(&pointer.tail, &tail);
@@ -200,23 +219,33 @@ impl Separator<'_> {
             self.writers.push(Writer::new(&generation.values().folder, generation.values().next_number()?));
         }
         let pointer = self.writers[usize::from(is_apart)].append(tail)?;
-        self.past_bytes += if space == Space::Past { pointer.tail.stored_bytes.into() } else { 0 };
+        if space == Space::Past {
+            self.past_bytes += u64::from(pointer.tail.stored_bytes);
+        }
         Ok(pointer)
     }
 
     fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &FxHashMap<TailName, Pointer> {
-        let replaced = self.replaced[usize::from(only_deleted)].take().unwrap_or_else(|| {
-            let named = |(key, _): (Bytes, _)| {
-                let stored = self.stored(Space::Current, &key)?;
-                Some((layout(Space::Current, &key, &stored.head)?.name, stored.tail?))
-            };
-            self.memtable
-                .changes(Space::Current, Span::ALL, Direction::Forward)
-                .filter(|(_, value)| !only_deleted || value.is_none())
-                .filter_map(named)
-                .collect()
-        });
-        self.replaced[usize::from(only_deleted)].insert(replaced)
+        let index = usize::from(only_deleted);
+        let replaced =
+            self.replaced[index].take().unwrap_or_else(|| self.find_replaced(layout, only_deleted));
+        self.replaced[index].insert(replaced)
+    }
+
+    fn find_replaced(&self, layout: Layout, only_deleted: bool) -> FxHashMap<TailName, Pointer> {
+        let mut replaced = FxHashMap::default();
+        for (key, value) in self.memtable.changes(Space::Current, Span::ALL, Direction::Forward) {
+            if only_deleted && value.is_some() {
+                continue;
+            }
+            if let Some(stored) = self.stored(Space::Current, &key)
+                && let Some(split) = layout(Space::Current, &key, &stored.head)
+                && let Some(pointer) = stored.tail
+            {
+                replaced.insert(split.name, pointer);
+            }
+        }
+        replaced
     }
 
     /// An entry of the tables. If it cannot be read, the tail is written again, and the readers that

@@ -21,19 +21,23 @@ const VERDICT_TIME: Duration = Duration::from_secs(2);
 /// A leaky bucket of the writer's waits.
 #[derive(Default)]
 pub struct SlowReads {
+    /// The time that the writer has waited beyond its fraction.
     excess: Duration,
     last_ended: Option<Instant>,
+    /// The end of the verdict that reads are slow.
     until: Option<Instant>,
 }
 
 impl SlowReads {
     /// Counts a read that [`has_waited_for_disk`].
     pub fn add(&mut self, began: Instant, ended: Instant) {
-        let (wait, pause) =
-            (WAIT_MAX.min(ended - began), began - self.last_ended.replace(ended).unwrap_or(began));
+        let wait = WAIT_MAX.min(ended - began);
+        let pause = began - self.last_ended.unwrap_or(began);
+        self.last_ended = Some(ended);
         self.excess = (self.excess + wait).saturating_sub((pause + wait) / WAITING_FRACTION);
         if self.excess >= EXCESS_MAX {
-            (self.excess, self.until) = (Duration::ZERO, Some(ended + VERDICT_TIME));
+            self.excess = Duration::ZERO;
+            self.until = Some(ended + VERDICT_TIME);
         }
     }
 

@@ -9,33 +9,43 @@ use super::{
     read_error_of, read_from_disk,
     recovery_check::FORMAT_MARKER,
     spare_manifest::{SPARE, read_both, verify},
-    tree_format::{KEYSPACES, TREE_POINTER, decode_manifest},
+    tree_format::{CATALOG, KEYSPACES, TREE_POINTER, decode_manifest},
 };
 
 /// Reads these files of a running engine from the disk, and returns the damaged ones. A pointer
 /// stands for its manifest too. A file that is just being replaced may look damaged.
 pub fn damaged_small_files(directory: &Path) -> Vec<PathBuf> {
-    let (read, current) = (|path: &Path| read_from_disk(path).ok(), directory.join(CURRENT));
+    let read = |path: &Path| read_from_disk(path).ok();
+    let current = directory.join(CURRENT);
     let generation = match parse_current(&current, &read(&current).unwrap_or_default()) {
         Ok(Current::Generation { number, .. }) => generation_path(directory, number),
         _ => return vec![current],
     };
     let Ok(trees) = generation.join(KEYSPACES).read_dir() else { return vec![current] };
-    let version = Some(generation.join("version"));
-    let mut damaged = Vec::from_iter(version.filter(|path| read(path).is_none_or(|it| it != FORMAT_MARKER)));
+
+    let mut damaged = Vec::new();
+    let version = generation.join("version");
+    if read(&version).is_none_or(|marker| marker != FORMAT_MARKER) {
+        damaged.push(version);
+    }
     for tree in trees.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()) {
         // It may be old or torn, so only an error counts.
         if read_error_of(&tree.join(SPARE)).is_some() {
             damaged.push(tree.join(SPARE));
         }
-        match read_both(&tree, read).and_then(|both| decode_manifest(verify(&both)?.2)) {
-            None => damaged.push(tree.join(TREE_POINTER)),
-            // These are the tables of the catalog.
-            Some(tables) if tree.ends_with("0") => damaged.extend(tables.iter().filter_map(|table| {
-                let path = tree.join(format!("tables/{}", table.id));
-                read(&path).is_none_or(|bytes| xxh3_128(&bytes) != table.checksum).then_some(path)
-            })),
-            Some(_) => {}
+        let Some(tables) = read_both(&tree, read).and_then(|both| decode_manifest(verify(&both)?.manifest))
+        else {
+            damaged.push(tree.join(TREE_POINTER));
+            continue;
+        };
+        if !tree.ends_with(CATALOG) {
+            continue;
+        }
+        for table in tables {
+            let path = tree.join(format!("tables/{}", table.id));
+            if read(&path).is_none_or(|bytes| xxh3_128(&bytes) != table.checksum) {
+                damaged.push(path);
+            }
         }
     }
     damaged

@@ -17,6 +17,7 @@ use super::{
 #[derive(Clone)]
 pub struct FjallSnapshot {
     pub memtable: Memtable,
+    /// The memtable before that one, while it is written to disk.
     pub flushing: Option<Memtable>,
     pub tables: Arc<Tables>,
 }
@@ -49,12 +50,13 @@ impl FjallSnapshot {
         span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
-        let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
+        let has_pointers = self.tables.has_pointers(space);
+        let tables = Arc::clone(&self.tables);
         let entries = self.stored_entries(space, span, direction, has_pointers);
         entries.map(move |entry| whole(&tables, space, has_pointers, entry))
     }
 
-    /// The same without the tails that are in value files.
+    /// A scan without the tails that are in value files.
     pub fn heads(
         &self,
         space: Space,
@@ -74,7 +76,8 @@ impl FjallSnapshot {
         space: Space,
         span: Span,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
-        let (has_pointers, tables) = (self.tables.has_pointers(space), Arc::clone(&self.tables));
+        let has_pointers = self.tables.has_pointers(space);
+        let tables = Arc::clone(&self.tables);
         let beneath = self.tables.scan(space, span.clone(), Direction::Forward);
         let entries = self.with_changes(beneath, space, span, Direction::Forward, has_pointers);
         entries.map(move |entry| whole(&tables, space, has_pointers, entry))
@@ -89,6 +92,7 @@ impl FjallSnapshot {
         has_pointers: bool,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
         let is_listed = space == Space::Current && direction == Direction::Forward;
+        // Exactly one of the two scans runs. They have different types.
         let cached = is_listed.then(|| self.tables.cached_scan(space, span.clone()));
         let uncached = (!is_listed).then(|| self.tables.scan(space, span.clone(), direction));
         let tables = cached.into_iter().flatten().chain(uncached.into_iter().flatten());
@@ -122,10 +126,13 @@ pub type Lookup<T> = Result<Option<Bytes>, T>;
 
 /// Completes a lookup with the whole value.
 pub fn get(lookup: Lookup<impl AsRef<Tables>>, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-    lookup.or_else(|tables| {
-        let tables = tables.as_ref();
-        stored(tables, space, key)?.map(|stored| tables.value(space, key, stored)).transpose()
-    })
+    let tables = match lookup {
+        Ok(changed) => return Ok(changed),
+        Err(tables) => tables,
+    };
+    let tables = tables.as_ref();
+    let Some(stored) = stored(tables, space, key)? else { return Ok(None) };
+    tables.value(space, key, stored).map(Some)
 }
 
 /// Completes a lookup with the head of the value.

@@ -15,19 +15,37 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use super::tree_format::{ListedTable, TREE_POINTER, decode_manifest, encode_pointer};
+use super::tree_format::{ListedTable, POINTER_BYTES, TREE_POINTER, decode_manifest, encode_pointer};
 
 /// The file's name in the directory of the tree.
 pub const SPARE: &str = "spare";
-const POINTER_BYTES: usize = 25;
 
 /// Keeps a flush and a merge from writing their copies in the wrong order.
 static RENEWING: Mutex<()> = Mutex::new(());
 
+/// The parts of a copy that is whole.
+pub struct Verified<'a> {
+    pub version: u64,
+    pub pointer: &'a [u8],
+    pub manifest: &'a [u8],
+}
+
+/// What the copy restores.
+pub struct Mended {
+    /// The damaged one of the two files.
+    pub path: PathBuf,
+    /// Its right content.
+    pub content: Vec<u8>,
+    /// The tables of the tree.
+    pub tables: Vec<ListedTable>,
+}
+
 /// Copies the present version of a tree. A failure costs only the copy.
 pub fn renew(tree: &Path) {
     let _alone = RENEWING.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(spare) = read_both(tree, |path| fs::read(path).ok()).filter(|it| verify(it).is_some()) {
+    if let Some(spare) = read_both(tree, |path| fs::read(path).ok())
+        && verify(&spare).is_some()
+    {
         let _ = File::create(tree.join(SPARE)).and_then(|mut file| file.write_all(&spare));
     }
 }
@@ -42,29 +60,34 @@ pub fn read_both(tree: &Path, read: impl Fn(&Path) -> Option<Vec<u8>>) -> Option
 /// The manifest of this version of a tree, from the first file that has it with its checksum.
 pub fn sound_manifest(tree: &Path, version: u64) -> Option<Vec<u8>> {
     let copies = [read_both(tree, |path| fs::read(path).ok()), fs::read(tree.join(SPARE)).ok()];
-    copies.iter().flatten().filter_map(|it| verify(it)).find(|it| it.0 == version).map(|it| it.2.to_vec())
+    let mut whole = copies.iter().flatten().filter_map(|copy| verify(copy));
+    whole.find(|copy| copy.version == version).map(|copy| copy.manifest.to_vec())
 }
 
-/// The damaged one of the two files, its right content, and the tables of the tree.
-pub fn mend(tree: &Path) -> Option<(PathBuf, Vec<u8>, Vec<ListedTable>)> {
+/// `None` unless the pointer or the manifest proves that the copy is of the newest version.
+pub fn mend(tree: &Path) -> Option<Mended> {
     let spare = fs::read(tree.join(SPARE)).ok()?;
-    let (version, pointer, manifest) = verify(&spare)?;
-    let (pointer_path, manifest_path) = (tree.join(TREE_POINTER), tree.join(format!("v{version}")));
+    let Verified { version, pointer, manifest } = verify(&spare)?;
+    let pointer_path = tree.join(TREE_POINTER);
+    let manifest_path = tree.join(format!("v{version}"));
     let has = |path: &Path, content: &[u8]| fs::read(path).is_ok_and(|found| found == content);
     let tables = decode_manifest(manifest)?;
+
     if has(&pointer_path, pointer) {
-        return Some((manifest_path, manifest.to_vec(), tables));
+        return Some(Mended { path: manifest_path, content: manifest.to_vec(), tables });
     }
+
     let number = |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix('v')?.parse::<u64>().ok();
     let newest = fs::read_dir(tree).ok()?.flatten().filter_map(number).max();
-    (newest == Some(version) && has(&manifest_path, manifest))
-        .then(|| (pointer_path, pointer.to_vec(), tables))
+    let is_proven = newest == Some(version) && has(&manifest_path, manifest);
+    is_proven.then(|| Mended { path: pointer_path, content: pointer.to_vec(), tables })
 }
 
-/// The version, the pointer and the manifest of a copy that is whole.
-pub fn verify(spare: &[u8]) -> Option<(u64, &[u8], &[u8])> {
-    let ((pointer, manifest), version) = (spare.split_at_checked(POINTER_BYTES)?, version_of(spare)?);
-    (pointer == encode_pointer(version, manifest)).then_some((version, pointer, manifest))
+/// `None` if the pointer of a copy does not have the checksum of its manifest.
+pub fn verify(spare: &[u8]) -> Option<Verified<'_>> {
+    let (pointer, manifest) = spare.split_at_checked(POINTER_BYTES)?;
+    let version = version_of(pointer)?;
+    (pointer == encode_pointer(version, manifest)).then_some(Verified { version, pointer, manifest })
 }
 
 fn version_of(pointer: &[u8]) -> Option<u64> {

@@ -56,6 +56,7 @@ struct Shared {
     files: Arc<DescriptorTable>,
     pinned_bytes: AtomicU64,
     pinned_files: AtomicUsize,
+    /// The cache for the blocks of partitioned tables, once there is room for one.
     partitions: OnceLock<Arc<Cache>>,
 }
 
@@ -235,6 +236,7 @@ impl TableReader {
             Some(pinned) => Cow::Borrowed(&pinned.filter),
             None => Cow::Owned(self.filter(|handle, expected| self.cached_block(cache, handle, expected))?),
         };
+
         let may_have_key = match &*filter {
             Filter::None => true,
             Filter::Whole(filter) => filter.maybe_contains_hash(hash)?,
@@ -249,6 +251,7 @@ impl TableReader {
         if !may_have_key {
             return Ok(None);
         }
+
         let Some(located) = self.locate_through(&*self.top_index()?, key, cache)? else { return Ok(None) };
         let block = DataBlock::new(self.cached_block(cache, located.handle, BlockType::Data)?);
         let mut found = block.point_read(key, SeqNo::MAX);
@@ -327,15 +330,24 @@ impl TableReader {
 
     /// Pins the table, if all pinned blocks then fit into the limit.
     fn pin(&self, limits: Limits) -> Result<Option<&Pinned>> {
-        let is_due = !self.is_claimed.load(Relaxed)
-            && self.shared.pinned_bytes.load(Relaxed) + self.pinned_bytes() <= limits.pinned_bytes
-            && !self.is_claimed.swap(true, Relaxed);
-        if is_due {
+        if self.claim(limits) {
             let pinned = self.read_pinned(limits).inspect_err(|_| self.is_claimed.store(false, Relaxed))?;
             self.shared.pinned_bytes.fetch_add(self.pinned_bytes(), Relaxed);
             self.pinned.get_or_init(|| pinned);
         }
         Ok(self.pinned.get())
+    }
+
+    /// Makes this thread the one that pins the table, unless another is, or there is no room.
+    fn claim(&self, limits: Limits) -> bool {
+        if self.is_claimed.load(Relaxed) {
+            return false;
+        }
+        if self.shared.pinned_bytes.load(Relaxed) + self.pinned_bytes() > limits.pinned_bytes {
+            return false;
+        }
+        let was_claimed = self.is_claimed.swap(true, Relaxed);
+        !was_claimed
     }
 
     fn read_pinned(&self, limits: Limits) -> Result<Pinned> {
@@ -385,13 +397,19 @@ impl Drop for TableReader {
 
 fn seek(index: &IndexBlock, key: &[u8]) -> Option<Located> {
     let mut items = index.iter();
-    let item = items.seek(key, SeqNo::MAX).then(|| items.next())??.materialize(index.as_slice());
+    if !items.seek(key, SeqNo::MAX) {
+        return None;
+    }
+    let item = items.next()?.materialize(index.as_slice());
     Some(Located { last_key: item.end_key().clone().into(), handle: item.into_inner() })
 }
 
 fn seek_handle(index: &IndexBlock, key: &[u8]) -> Option<BlockHandle> {
     let mut items = index.iter();
-    let item = items.seek(key, SeqNo::MAX).then(|| items.next())??;
+    if !items.seek(key, SeqNo::MAX) {
+        return None;
+    }
+    let item = items.next()?;
     Some(BlockHandle::new(item.offset, item.size))
 }
 

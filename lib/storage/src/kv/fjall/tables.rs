@@ -77,17 +77,22 @@ impl Tables {
     pub fn of(generation: &Arc<Generation>) -> Arc<Self> {
         // The lock is taken first, so that none of these files is removed as a leftover before it
         // is registered.
-        let (mut readers, tree) = (generation.readers(), generation.tree());
+        let mut readers = generation.readers();
+        let tree = generation.tree();
         // A file is listed before a table points to it, and until none does. So the list has all
         // files of any version that is read while it cannot change.
         let ledger = generation.values().ledger();
         let tables = tree.current_version();
-        let (files, dead_file_bytes, is_converted) =
-            (Arc::clone(&ledger.files), ledger.dead_bytes, ledger.is_converted);
+        let files = Arc::clone(&ledger.files);
+        let dead_file_bytes = ledger.dead_bytes;
+        let is_converted = ledger.is_converted;
         drop(ledger);
+
         let ids: Arc<[u64]> = tables.iter_tables().map(|table| table.id()).collect();
         readers.retain(|reader| reader.strong_count() > 0);
         readers.push(Arc::downgrade(&ids));
+
+        let runs = tables.iter_levels().flat_map(|level| level.iter()).map(|run| &run[..]);
         Arc::new(Self {
             version: tables.id(),
             file_bytes: bytes_of(&files),
@@ -97,9 +102,7 @@ impl Tables {
             table_bytes: tables.iter_tables().map(|table| table.metadata.file_size).sum(),
             _ids: ids,
             newest: tables.iter_tables().map(|table| table.get_highest_seqno()).max(),
-            runs: generation
-                .open_tables()
-                .of(tables.iter_levels().flat_map(|level| level.iter()).map(|run| &run[..])),
+            runs: generation.open_tables().of(runs),
             cache: Arc::default(),
             generation: Arc::clone(generation),
         })
@@ -171,7 +174,8 @@ impl Tables {
     /// A memtable becomes a much smaller table, and a large store would merge many times as much
     /// for each of them. An engine with little memory has to accept that.
     pub fn memtable_factor(&self) -> u64 {
-        let (usual, limits) = (self.generation.table_bytes(), self.generation.format().limits());
+        let usual = self.generation.table_bytes();
+        let limits = self.generation.format().limits();
         let is_large = self.bytes() / LARGE_STORE_MEMTABLES >= usual;
         if is_large && limits.pinned_bytes / LARGE_MEMTABLE_FACTOR >= usual {
             LARGE_MEMTABLE_FACTOR
@@ -197,38 +201,53 @@ impl Tables {
         for &Write { space, ref key, ref value } in sample(writes, every as usize) {
             let bytes = |value: &Bytes| (key.len() + value.len()) as i64;
             let replaced = self.peek(space, key);
-            effect.growth +=
-                every.cast_signed() * (value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes));
-            let tail = replaced
-                .filter(|_| self.has_pointers(space))
-                .and_then(|entry| Stored::decode(entry).ok())
-                .filter(|stored| self.stays_shared(space, key, stored, writes) != Some(true))
-                .and_then(|stored| stored.tail);
-            effect.released += every * tail.map_or(0, |pointer| u64::from(pointer.tail.stored_bytes));
+            let growth = value.as_ref().map_or(0, bytes) - replaced.as_ref().map_or(0, bytes);
+            effect.growth += every.cast_signed() * growth;
+            if let Some(entry) = replaced {
+                effect.released += every * self.released_bytes(space, key, entry, writes);
+            }
         }
         effect
     }
 
+    /// The stored bytes of the tail that loses its last pointer when `writes` replace this entry.
+    fn released_bytes(&self, space: Space, key: &Bytes, entry: Bytes, writes: &[Write]) -> u64 {
+        if !self.has_pointers(space) {
+            return 0;
+        }
+        let Ok(stored) = Stored::decode(entry) else { return 0 };
+        match stored.tail {
+            Some(pointer) if !self.stays_shared(space, key, &stored, writes) => {
+                pointer.tail.stored_bytes.into()
+            }
+            _ => 0,
+        }
+    }
+
     /// Whether another entry points to the tail of a replaced one after the sorted `writes`.
-    fn stays_shared(&self, space: Space, key: &Bytes, stored: &Stored, writes: &[Write]) -> Option<bool> {
-        let (tail, split) = (stored.tail?, self.generation.format().layout()?(space, key, &stored.head)?);
+    fn stays_shared(&self, space: Space, key: &Bytes, stored: &Stored, writes: &[Write]) -> bool {
+        let Some(tail) = stored.tail else { return false };
+        let Some(layout) = self.generation.format().layout() else { return false };
+        let Some(split) = layout(space, key, &stored.head) else { return false };
+
         let points_to_it = |space, key: &[u8]| {
-            let entry = match writes.binary_search_by_key(&(space, key), |it| (it.space, &it.key)) {
+            let entry = match writes.binary_search_by_key(&(space, key), |write| (write.space, &write.key)) {
                 Ok(at) => writes[at].value.clone(),
                 Err(_) => self.peek(space, key),
             };
             entry.and_then(|entry| Stored::decode(entry).ok()?.tail) == Some(tail)
         };
-        Some(match space {
+        match space {
             Space::Current => points_to_it(Space::Log, &split.name) || points_to_it(Space::Past, &split.name),
             Space::Log => points_to_it(Space::Current, &stored.head[split.current_key]),
             _ => false,
-        })
+        }
     }
 
     /// The name of the tail of an entry of `Current`, which may be only its head.
     pub fn tail_name(&self, key: &[u8], value: &Bytes) -> Option<TailName> {
-        Some(self.generation.format().layout()?(Space::Current, &Bytes::copy_from_slice(key), value)?.name)
+        let layout = self.generation.format().layout()?;
+        layout(Space::Current, &Bytes::copy_from_slice(key), value).map(|split| split.name)
     }
 
     /// Whether the entries of a space have the form of `value_pointer.rs`.
@@ -248,7 +267,7 @@ impl Tables {
         }
     }
 
-    /// The same for an entry whose damage is noted, so that it gets repaired.
+    /// As [`Tables::whole`], but damage is noted with the entry's key, so that it gets repaired.
     pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
         let pointer = stored.tail;
         let note = |error| {
@@ -268,12 +287,12 @@ impl Tables {
         self.newest
     }
 
-    /// Their generation.
+    /// The generation that they belong to, which they keep open.
     pub fn generation(&self) -> &Arc<Generation> {
         &self.generation
     }
 
-    /// An entry as the tables have it, which may be a pointer. The same goes for scans.
+    /// An entry as the tables have it, which may be a pointer. Scans give such entries, too.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let mut retries = Retries::default();
         loop {
@@ -314,7 +333,8 @@ impl Tables {
     ) -> Result<Option<Vec<u8>>, KvError> {
         let failed =
             |near: &[u8], error| self.generation.read_error(space, near.get(1..).unwrap_or(start), error);
-        let (start, end) = (prefixed(space, start), [space as u8 + 1]);
+        let start = prefixed(space, start);
+        let end = [space as u8 + 1];
         let mut walk = Walk::new(&self.runs, &start[..]..&end).map_err(|error| failed(&start, error))?;
         while let Some(entry) = walk.advance().map_err(|error| failed(&walk.key, error))? {
             if !visit(&walk.key[1..], entry)? {
@@ -337,8 +357,9 @@ impl Tables {
     }
 
     pub fn scan(self: &Arc<Self>, space: Space, span: Span, direction: Direction) -> Scan {
-        let (last, retries, tables) = (None, Retries::default(), Arc::clone(self));
-        let mut scan = Scan { found: None, space, span, direction, last, retries, tables };
+        let tables = Arc::clone(self);
+        let mut scan =
+            Scan { found: None, space, span, direction, last: None, retries: Retries::default(), tables };
         scan.seek();
         scan
     }
@@ -346,6 +367,7 @@ impl Tables {
 
 /// A scan. It ends after an error.
 pub struct Scan {
+    /// `None` once it has ended.
     found: Option<MergedScan>,
     space: Space,
     span: Span,
@@ -366,13 +388,17 @@ impl Scan {
             (Some(last), Direction::Forward) => span.start = successor(last),
             (Some(last), Direction::Backward) => span.end = Some(last.clone()),
         }
-        self.found = (!span.is_empty()).then(|| {
-            let end = match &span.end {
-                Some(end) => prefixed(self.space, end),
-                None => Bytes::copy_from_slice(&[self.space as u8 + 1]),
-            };
-            MergedScan::new(&self.tables.runs, prefixed(self.space, &span.start)..end, self.direction)
-        });
+        if span.is_empty() {
+            self.found = None;
+            return;
+        }
+
+        let start = prefixed(self.space, &span.start);
+        let end = match &span.end {
+            Some(end) => prefixed(self.space, end),
+            None => Bytes::copy_from_slice(&[self.space as u8 + 1]),
+        };
+        self.found = Some(MergedScan::new(&self.tables.runs, start..end, self.direction));
     }
 }
 

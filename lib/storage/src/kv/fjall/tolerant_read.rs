@@ -55,7 +55,7 @@ pub fn read_whole(path: &Path, is_direct: bool) -> io::Result<Content> {
     }
 }
 
-/// The same for a part of a file.
+/// As [`read_whole`], for a part of a file.
 pub fn read(path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Content> {
     let mut bytes = Vec::new();
     let Buffered { place, error } = read_into(&mut bytes, path, part, is_direct)?;
@@ -65,17 +65,20 @@ pub fn read(path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Conten
 }
 
 fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: bool) -> io::Result<Buffered> {
+    // A direct read needs whole blocks, in memory with the same alignment.
     let skipped = part.start as usize % BLOCK_BYTES;
     let length = (part.end - part.start) as usize;
     let whole = (skipped + length).next_multiple_of(BLOCK_BYTES);
     if buffer.len() < whole + BLOCK_BYTES {
         *buffer = vec![0; whole + BLOCK_BYTES];
     }
+
     let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
     let mut options = File::options();
     if is_direct {
         request_direct(&mut options);
     }
+
     let blocks = &mut buffer[aligned..][..whole];
     let error = match options.read(true).open(path) {
         Ok(file) => fill(&file, part.start - skipped as u64, blocks),
@@ -85,6 +88,7 @@ fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: boo
         }
         Err(error) => return Err(error),
     };
+
     // Some file systems have no direct reads.
     if is_direct && error.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
         return read_into(buffer, path, part, false);

@@ -15,8 +15,12 @@ use xxhash_rust::xxh3::xxh3_128;
 pub const CONTENT: &str = "content";
 /// The directory in which fjall keeps a tree for each keyspace.
 pub const KEYSPACES: &str = "keyspaces";
+/// The directory among these of the catalog, which names the other keyspaces.
+pub const CATALOG: &str = "0";
 /// The file in which lsm-tree names the newest version of a tree.
 pub const TREE_POINTER: &str = "current";
+/// The length of that file: the number of the version, a checksum, and its kind.
+pub const POINTER_BYTES: usize = 8 + 16 + 1;
 /// The directory of a tree's tables.
 pub const TABLES: &str = "tables";
 /// The length of an archive's trailer.
@@ -25,6 +29,10 @@ pub const TRAILER_BYTES: usize = 38;
 const LISTED_TABLE_BYTES: usize = 8 + 1 + 16 + 8;
 /// The only kind of checksum.
 const XXH3: u8 = 0;
+/// The first bytes of an archive's trailer.
+const TRAILER_MAGIC: &[u8] = b"SFA!\x01\x00";
+/// The first bytes of its table of contents.
+const CONTENTS_MAGIC: &[u8] = b"TOC!";
 
 /// The content of [`TREE_POINTER`] for a version with this manifest.
 pub fn encode_pointer(version: u64, manifest: &[u8]) -> Vec<u8> {
@@ -41,7 +49,7 @@ pub struct Trailer {
 impl Trailer {
     /// Decodes the last [`TRAILER_BYTES`] of `end`.
     pub fn decode(end: &[u8]) -> Option<Self> {
-        let mut rest = end.last_chunk::<TRAILER_BYTES>()?.strip_prefix(b"SFA!\x01\x00")?;
+        let mut rest = end.last_chunk::<TRAILER_BYTES>()?.strip_prefix(TRAILER_MAGIC)?;
         Some(Self {
             contents_checksum: rest.get_u128_le(),
             contents_offset: rest.get_u64_le(),
@@ -78,7 +86,8 @@ pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
             for _table in 0..list.try_get_u32_le().ok()? {
                 let id = list.try_get_u64_le().ok()?;
                 list = list.strip_prefix(&[XXH3])?;
-                let (checksum, sequence_offset) = (list.try_get_u128_le().ok()?, list.try_get_u64_le().ok()?);
+                let checksum = list.try_get_u128_le().ok()?;
+                let sequence_offset = list.try_get_u64_le().ok()?;
                 tables.push(ListedTable { id, level, checksum, sequence_offset });
             }
         }
@@ -104,7 +113,8 @@ pub fn with_table(manifest: &[u8], old: &ListedTable, id: u64, checksum: u128) -
 /// A manifest that no longer lists this table. `None` if it has not listed it.
 pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
     let mut list = section(manifest, b"tables")?;
-    let (start, levels) = (manifest.len() - list.len(), list.try_get_u8().ok()?);
+    let start = manifest.len() - list.len();
+    let levels = list.try_get_u8().ok()?;
     let mut shorter = vec![levels];
     for _level in 0..levels {
         let runs_at = shorter.len();
@@ -115,10 +125,12 @@ pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
             let kept = Vec::from_iter(run.filter(|table| !table.starts_with(&id.to_le_bytes())));
             if !kept.is_empty() {
                 shorter[runs_at] += 1;
-                shorter.extend((kept.len() as u32).to_le_bytes().into_iter().chain(kept.concat()));
+                shorter.extend((kept.len() as u32).to_le_bytes());
+                shorter.extend(kept.concat());
             }
         }
     }
+
     // The other sections keep their offsets, and nothing reads the gap before them.
     let is_shorter = start + shorter.len() < manifest.len() - list.len();
     is_shorter.then(|| [&manifest[..start], &shorter, &manifest[start + shorter.len()..]].concat())
@@ -127,9 +139,11 @@ pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
 /// The archive from the beginning of a section on.
 fn section<'a>(archive: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let from = |offset: u64| archive.get(usize::try_from(offset).ok()?..);
-    let mut contents = from(Trailer::decode(archive)?.contents_offset)?.strip_prefix(b"TOC!")?;
+    let trailer = Trailer::decode(archive)?;
+    let mut contents = from(trailer.contents_offset)?.strip_prefix(CONTENTS_MAGIC)?;
     for _section in 0..contents.try_get_u32_le().ok()? {
-        let (offset, _length) = (contents.try_get_u64_le().ok()?, contents.try_get_u64_le().ok()?);
+        let offset = contents.try_get_u64_le().ok()?;
+        let _length = contents.try_get_u64_le().ok()?;
         let name_bytes = contents.try_get_u16_le().ok()?;
         if contents.split_off(..usize::from(name_bytes))? == name {
             return from(offset);

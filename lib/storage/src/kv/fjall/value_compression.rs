@@ -51,6 +51,8 @@ impl Compressor {
         if tail.len() < TAIL_BYTES_MIN {
             return (Form::Alone, tail);
         }
+
+        // It counts as a failure until it has gained something.
         let failures = std::mem::take(&mut self.failures) + 1;
         if failures > FAILURES_MAX && !failures.is_multiple_of(FAILURES_MAX) {
             self.failures = failures;
@@ -61,6 +63,7 @@ impl Compressor {
             self.spent_bytes += bytes;
             return (Form::WithBase, &self.output[..bytes]);
         }
+
         let pays = |bytes: &usize| *bytes < tail.len() - tail.len() / SAVED_FRACTION_MIN;
         match block::compress_into(tail, &mut self.output).ok().filter(pays) {
             None => {
@@ -70,7 +73,8 @@ impl Compressor {
             Some(bytes) if tail.len() > BASE_BYTES_MAX => (Form::Alone, &self.output[..bytes]),
             Some(bytes) => {
                 tail.clone_into(&mut self.base);
-                (self.base_stored_bytes, self.spent_bytes) = (bytes, 0);
+                self.base_stored_bytes = bytes;
+                self.spent_bytes = 0;
                 (Form::Base, &self.output[..bytes])
             }
         }
@@ -84,8 +88,9 @@ impl Compressor {
         }
         let bytes = block::compress_into_with_dict(tail, &mut self.output, &self.base).ok()?;
         let expected_alone = self.base_stored_bytes as u64 * tail.len() as u64 / self.base.len() as u64;
-        (bytes as u64 <= expected_alone / 2 && self.spent_bytes + bytes <= self.base_stored_bytes)
-            .then_some(bytes)
+        let is_worthwhile = bytes as u64 <= expected_alone / 2;
+        let is_within_budget = self.spent_bytes + bytes <= self.base_stored_bytes;
+        (is_worthwhile && is_within_budget).then_some(bytes)
     }
 }
 

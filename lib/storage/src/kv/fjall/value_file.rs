@@ -31,8 +31,19 @@ use crate::kv::damage::{MISSING, UNREADABLE};
 pub struct Folder {
     path: PathBuf,
     /// A file's number chooses its slot. The newest files are read most, and never share one.
-    open: Box<[Mutex<Option<(u64, Arc<File>)>>]>,
+    open: Box<[Mutex<Option<OpenFile>>]>,
     format: Arc<Format>,
+}
+
+struct OpenFile {
+    number: u64,
+    file: Arc<File>,
+}
+
+/// A value file that is complete and durable.
+pub struct WrittenFile {
+    pub number: u64,
+    pub bytes: u64,
 }
 
 impl Folder {
@@ -64,7 +75,7 @@ impl Folder {
     pub fn close(&self, number: u64) {
         // It may have been opened before the limits were set.
         for limits in [Limits::DEFAULT, self.format.limits()] {
-            self.slot(number, limits).take_if(|(open, _)| *open == number);
+            self.slot(number, limits).take_if(|open| open.number == number);
         }
     }
 
@@ -133,9 +144,12 @@ impl Folder {
 
     fn open(&self, number: u64) -> io::Result<Arc<File>> {
         let limits = self.format.limits();
-        if let Some((_, file)) = self.slot(number, limits).as_ref().filter(|(open, _)| *open == number) {
-            return Ok(Arc::clone(file));
+        if let Some(open) = &*self.slot(number, limits)
+            && open.number == number
+        {
+            return Ok(Arc::clone(&open.file));
         }
+
         let path = self.file_path(number);
         let file = Arc::new(match open_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && self.link_from_original(number) => {
@@ -143,7 +157,7 @@ impl Folder {
             }
             opened => opened?,
         });
-        *self.slot(number, limits) = Some((number, Arc::clone(&file)));
+        *self.slot(number, limits) = Some(OpenFile { number, file: Arc::clone(&file) });
         Ok(file)
     }
 
@@ -154,11 +168,11 @@ impl Folder {
             let source = generation_path(directory, *original).join(name).join(number.to_string());
             fs::hard_link(source, self.file_path(number)).is_ok()
         };
-        marked(generation).unwrap_or_default().iter().rev().any(is_linked)
-            && sync_directory(&self.path).is_ok()
+        let originals = marked(generation).unwrap_or_default();
+        originals.iter().rev().any(is_linked) && sync_directory(&self.path).is_ok()
     }
 
-    fn slot(&self, number: u64, limits: Limits) -> MutexGuard<'_, Option<(u64, Arc<File>)>> {
+    fn slot(&self, number: u64, limits: Limits) -> MutexGuard<'_, Option<OpenFile>> {
         self.open[number as usize % limits.value_files].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -169,8 +183,8 @@ impl Folder {
 
 /// Whether an extent is not compressed, and has the length and the checksum of this tail.
 pub fn is_plain_copy(extent: &Extent, tail: &[u8]) -> bool {
-    [extent.stored_bytes as usize, extent.tail_bytes as usize] == [tail.len(); 2]
-        && extent.checksum == xxh3_64(tail) as u32
+    let is_plain = extent.stored_bytes == extent.tail_bytes;
+    is_plain && extent.tail_bytes as usize == tail.len() && extent.checksum == xxh3_64(tail) as u32
 }
 
 /// Writes a value file. Unless it is kept, the file is removed again.
@@ -182,6 +196,7 @@ pub struct Writer<'f> {
     /// What follows the `written` bytes.
     piece: Vec<u8>,
     written: u64,
+    /// The number of tails so far.
     tails: u32,
     compressor: Compressor,
     /// The place of the compressor's base.
@@ -213,6 +228,7 @@ impl<'f> Writer<'f> {
             tail_bytes,
             checksum: xxh3_64(stored) as u32,
         };
+
         let base = (form == Form::WithBase).then(|| self.base.expect("the base was written before"));
         if form == Form::Base {
             self.base = Some(extent);
@@ -235,9 +251,11 @@ impl<'f> Writer<'f> {
         sync_directory(&self.folder.path)
     }
 
-    /// The number and the length of the synced file. Without a tail there is no file.
-    pub fn keep(mut self) -> Option<(u64, u64)> {
-        self.file.take().map(|_| (self.number, self.written))
+    /// Keeps the synced file. Without a tail there is none.
+    pub fn keep(mut self) -> Option<WrittenFile> {
+        // A writer removes only a file that it still has open.
+        self.file.take()?;
+        Some(WrittenFile { number: self.number, bytes: self.written })
     }
 
     fn write_piece(&mut self) -> Result<(), KvError> {

@@ -18,8 +18,12 @@ const TAG: u8 = u8::MAX;
 const ESCAPED: u8 = 0;
 const SEPARATED: u8 = 1;
 const WITH_BASE: u8 = 2;
+/// The length of the tag and the kind.
+const PREFIX_BYTES: usize = 2;
 const FILE_BYTES: usize = 8;
 const EXTENT_BYTES: usize = 24;
+/// An error quotes so many bytes of an entry.
+const QUOTED_BYTES_MAX: usize = 8;
 
 /// The place of a tail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,8 +62,10 @@ impl Pointer {
         out.put_u64_le(self.file);
         for extent in self.extents() {
             out.put_u64_le(extent.offset);
-            let rest = [extent.ordinal, extent.stored_bytes, extent.tail_bytes, extent.checksum];
-            rest.into_iter().for_each(|number| out.put_u32_le(number));
+            out.put_u32_le(extent.ordinal);
+            out.put_u32_le(extent.stored_bytes);
+            out.put_u32_le(extent.tail_bytes);
+            out.put_u32_le(extent.checksum);
         }
     }
 
@@ -86,29 +92,30 @@ impl Stored {
         Self { head: value, tail: None }
     }
 
-    pub fn decode(mut entry: Bytes) -> Result<Self, KvError> {
+    pub fn decode(entry: Bytes) -> Result<Self, KvError> {
+        const POINTER_BYTES: usize = PREFIX_BYTES + FILE_BYTES + EXTENT_BYTES;
         match entry[..] {
-            [TAG, ESCAPED, ..] => Ok(Self::whole(entry.slice(2..))),
-            [TAG, kind @ (SEPARATED | WITH_BASE), ..]
-                if entry.len() >= 2 + FILE_BYTES + (1 + usize::from(kind == WITH_BASE)) * EXTENT_BYTES =>
-            {
-                entry.advance(2);
-                let pointer = Pointer {
-                    file: entry.get_u64_le(),
-                    tail: Extent::take(&mut entry),
-                    base: (kind == WITH_BASE).then(|| Extent::take(&mut entry)),
-                };
-                Ok(Self { head: entry, tail: Some(pointer) })
+            [TAG, ESCAPED, ..] => Ok(Self::whole(entry.slice(PREFIX_BYTES..))),
+            [TAG, SEPARATED, ..] if entry.len() >= POINTER_BYTES => Ok(Self::separated(entry, false)),
+            [TAG, WITH_BASE, ..] if entry.len() >= POINTER_BYTES + EXTENT_BYTES => {
+                Ok(Self::separated(entry, true))
             }
-            [TAG, ..] => Err(KvError::Damaged {
-                what: "an entry of a table".to_owned(),
-                cause: format!(
-                    "expected a pointer to a value, found {:?}",
-                    entry.slice(..entry.len().min(8))
-                ),
-            }),
+            [TAG, ..] => {
+                let found = entry.slice(..entry.len().min(QUOTED_BYTES_MAX));
+                let cause = format!("expected a pointer to a value, found {found:?}");
+                Err(KvError::Damaged { what: "an entry of a table".to_owned(), cause })
+            }
             _ => Ok(Self::whole(entry)),
         }
+    }
+
+    /// Decodes an entry that is long enough for its pointer.
+    fn separated(mut entry: Bytes, has_base: bool) -> Self {
+        entry.advance(PREFIX_BYTES);
+        let file = entry.get_u64_le();
+        let tail = Extent::take(&mut entry);
+        let base = if has_base { Some(Extent::take(&mut entry)) } else { None };
+        Self { head: entry, tail: Some(Pointer { file, tail, base }) }
     }
 
     pub fn into_head(self) -> Head {

@@ -58,11 +58,19 @@ pub struct Ledger {
     unlisted: Files,
     /// Files that only old snapshots need.
     obsolete: Files,
-    /// The files of the flushes that have failed since the last good one, each with the newest entry
-    /// before it.
-    failed: Vec<(u64, Option<SeqNo>)>,
+    /// The files of the flushes that have failed since the last good one.
+    failed: Vec<FailedFile>,
+    /// The number of the next new file. No number is used twice while the generation is open.
     next_number: u64,
+    /// Whether the directory of the files is known to be durable.
     has_folder: bool,
+}
+
+/// A file of a flush that has failed.
+struct FailedFile {
+    number: u64,
+    /// The newest entry of the tree before that flush.
+    newest_before: Option<SeqNo>,
 }
 
 impl ValueSet {
@@ -71,7 +79,10 @@ impl ValueSet {
     pub fn open(generation: &Path, encoded: Option<&[u8]>, format: &Arc<Format>) -> Result<Self, KvError> {
         let folder = Folder::new(generation.join(VALUES), format);
         let unknown = || damaged(generation, "expected a list of value files, found other bytes");
-        let mut ledger = encoded.map_or(Some(Ledger::default()), Ledger::decode).ok_or_else(unknown)?;
+        let mut ledger = match encoded {
+            Some(encoded) => Ledger::decode(encoded).ok_or_else(unknown)?,
+            None => Ledger::default(),
+        };
         // A listed file may be missing, and its number is still taken.
         ledger.next_number = ledger.files.keys().last().map_or(0, |last| last.saturating_add(1));
         Ok(Self { folder, read_tails: ReadTails::default(), ledger: Mutex::new(ledger) })
@@ -113,11 +124,15 @@ impl ValueSet {
         if !self.ledger().has_folder {
             let path = self.folder.path();
             fs::create_dir_all(path).map_err(failed("creating", path))?;
-            path.parent().map_or(Ok(()), sync_directory)?;
+            if let Some(generation) = path.parent() {
+                sync_directory(generation)?;
+            }
         }
         let mut ledger = self.ledger();
-        (ledger.has_folder, ledger.next_number) = (true, ledger.next_number + 1);
-        Ok(ledger.next_number - 1)
+        ledger.has_folder = true;
+        let number = ledger.next_number;
+        ledger.next_number += 1;
+        Ok(number)
     }
 
     /// Removes up to `files_max` files that nothing needs any more. Returns how many.
@@ -129,6 +144,7 @@ impl ValueSet {
         if numbers.is_empty() {
             return Ok(0);
         }
+
         let listed = {
             let ledger = self.ledger();
             BTreeSet::from_iter(ledger.files.keys().chain(ledger.unlisted.keys()).copied())
@@ -151,14 +167,14 @@ impl Ledger {
 
     /// Notes that the flush with this file has failed, on top of the entry `newest`.
     pub fn note_failure(&mut self, number: u64, newest: Option<SeqNo>) {
-        self.failed.push((number, newest));
+        self.failed.push(FailedFile { number, newest_before: newest });
     }
 
     /// Takes back the files of the flushes that have failed on top of `newest`, which must still be
     /// the newest entry after a crash. No durable ledger has listed them then.
     pub fn discard_failed(&mut self, newest: Option<SeqNo>) {
-        for (number, _) in self.failed.extract_if(.., |(_, before)| *before == newest) {
-            self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&number));
+        for file in self.failed.extract_if(.., |file| file.newest_before == newest) {
+            self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&file.number));
         }
     }
 
@@ -171,9 +187,12 @@ impl Ledger {
     pub fn encode(&self, released_bytes: u64) -> Vec<u8> {
         let mut out = Vec::with_capacity(LEDGER_HEAD_BYTES + LEDGER_FILE_BYTES * self.files.len());
         out.put_u8(u8::from(self.is_converted));
-        let files = self.files.iter().flat_map(|(number, bytes)| [*number, **bytes]);
-        let sums = [self.released_bytes + released_bytes, self.dead_bytes];
-        sums.into_iter().chain(files).for_each(|number| out.put_u64_le(number));
+        out.put_u64_le(self.released_bytes + released_bytes);
+        out.put_u64_le(self.dead_bytes);
+        for (number, bytes) in self.files.iter() {
+            out.put_u64_le(*number);
+            out.put_u64_le(**bytes);
+        }
         out
     }
 
@@ -186,10 +205,13 @@ impl Ledger {
 
     fn decode(mut bytes: &[u8]) -> Option<Self> {
         let is_converted = bytes.try_get_u8().ok()? == 1;
-        let (released_bytes, dead_bytes) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
+        let released_bytes = bytes.try_get_u64_le().ok()?;
+        let dead_bytes = bytes.try_get_u64_le().ok()?;
         let mut ledger = Self { is_converted, released_bytes, dead_bytes, ..Self::default() };
         while !bytes.is_empty() {
-            ledger.add(bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
+            let number = bytes.try_get_u64_le().ok()?;
+            let file_bytes = bytes.try_get_u64_le().ok()?;
+            ledger.add(number, file_bytes);
         }
         Some(ledger)
     }

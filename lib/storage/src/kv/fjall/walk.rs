@@ -38,10 +38,12 @@ pub struct Walk<'t> {
 struct Run<'t> {
     start: &'t [u8],
     end: &'t [u8],
+    /// The tables that are not begun.
     later: &'t [Arc<TableReader>],
     table: Option<&'t TableReader>,
-    /// The table's blocks that are not read yet, and those that are read but not decoded.
+    /// The table's blocks that are not read yet.
     unread: Vec<BlockHandle>,
+    /// Those that are read, but not decoded.
     piece: Bytes,
     /// The offset of `piece` in the table.
     offset: u64,
@@ -57,7 +59,7 @@ impl<'t> Walk<'t> {
     pub fn new(runs: &'t [table_reader::Run], Range { start, end }: Range<&'t [u8]>) -> Result<Self> {
         let mut walk = Self { runs: Vec::new(), order: Vec::new(), key: Vec::new() };
         for tables in runs {
-            let first = tables.partition_point(|it| it.last_key() < start);
+            let first = tables.partition_point(|table| table.last_key() < start);
             let mut run = Run { start, end, later: &tables[first..], ..Run::default() };
             while run.advance()? {
                 if *run.key >= *start {
@@ -99,29 +101,17 @@ impl Run<'_> {
     fn advance(&mut self) -> Result<bool> {
         loop {
             if let Some(item) = self.items.next() {
-                self.key.clear();
-                for part in item.prefix.iter().chain([&item.key]) {
-                    self.key.extend_from_slice(&self.block[part.0..part.1]);
-                }
-                self.value = item.value.filter(|_| !item.value_type.is_tombstone()).map(|it| it.0..it.1);
+                self.go_to(&item);
                 return Ok(*self.key < *self.end);
             }
             if let Some(table) = self.table
                 && !self.piece.is_empty()
             {
-                let before = self.piece.len();
-                let block = Block::from_reader(&mut (&mut self.piece).reader(), CompressionType::None)?;
-                let block = DataBlock::new(table.verify(self.offset, block, BlockType::Data)?);
-                self.offset += (before - self.piece.len()) as u64;
-                self.items = Vec::from_iter(block.iter()).into_iter();
-                self.block = block.inner.data.into();
-            } else if let (Some(table), Some(first)) = (self.table, self.unread.first()) {
-                let offset = *first.offset();
-                let count = self.unread.partition_point(|block| *block.offset() < offset + PIECE_BYTES);
-                let mut piece = vec![0; self.unread.drain(..count).map(|block| block.size() as usize).sum()];
-                open_file(&table.table.path)?.read_exact_at(&mut piece, offset)?;
-                self.offset = offset;
-                self.piece = piece.into();
+                self.decode_block(table)?;
+            } else if let Some(table) = self.table
+                && !self.unread.is_empty()
+            {
+                self.read_piece(table)?;
             } else if let Some(next) = self.later.split_off_first()
                 && next.first_key() < self.end
             {
@@ -132,21 +122,54 @@ impl Run<'_> {
             }
         }
     }
+
+    fn go_to(&mut self, item: &DataBlockParsedItem) {
+        // lsm-tree gives the place of each part in the block as its start and its end.
+        self.key.clear();
+        for part in item.prefix.iter().chain([&item.key]) {
+            self.key.extend_from_slice(&self.block[part.0..part.1]);
+        }
+        let is_deleted = item.value_type.is_tombstone();
+        self.value = if is_deleted { None } else { item.value.as_ref().map(|place| place.0..place.1) };
+    }
+
+    /// Takes the next block from the piece.
+    fn decode_block(&mut self, table: &TableReader) -> Result<()> {
+        let before = self.piece.len();
+        let block = Block::from_reader(&mut (&mut self.piece).reader(), CompressionType::None)?;
+        let block = DataBlock::new(table.verify(self.offset, block, BlockType::Data)?);
+        self.offset += (before - self.piece.len()) as u64;
+        self.items = Vec::from_iter(block.iter()).into_iter();
+        self.block = block.inner.data.into();
+        Ok(())
+    }
+
+    /// Reads the first of the unread blocks, and those near it.
+    fn read_piece(&mut self, table: &TableReader) -> Result<()> {
+        let offset = *self.unread[0].offset();
+        let count = self.unread.partition_point(|block| *block.offset() < offset + PIECE_BYTES);
+        let mut piece = vec![0; self.unread.drain(..count).map(|block| block.size() as usize).sum()];
+        open_file(&table.table.path)?.read_exact_at(&mut piece, offset)?;
+        self.offset = offset;
+        self.piece = piece.into();
+        Ok(())
+    }
 }
 
 /// The blocks that have keys from `start` on. The table must have such a key.
 fn data_blocks(table: &TableReader, start: &[u8]) -> Result<Vec<BlockHandle>> {
     let regions = &table.table.regions;
     let mut blocks = vec![regions.tli];
-    // A partitioned index has two levels.
-    for _ in 0..=usize::from(regions.index.is_some()) {
+    let index_levels = if regions.index.is_some() { 2 } else { 1 };
+    for _ in 0..index_levels {
         blocks = children(table, &blocks, start)?;
     }
     Ok(blocks)
 }
 
 fn children(table: &TableReader, indexes: &[BlockHandle], start: &[u8]) -> Result<Vec<BlockHandle>> {
-    let (mut blocks, mut is_complete) = (Vec::new(), false);
+    let mut blocks = Vec::new();
+    let mut is_complete = false;
     for handle in indexes {
         let index = read_index(table, *handle)?;
         for item in index.iter().skip_while(|item| item.compare_key(start, index.as_slice()).is_lt()) {
