@@ -45,7 +45,8 @@ pub(super) fn superseded_bytes(
     key: &[u8],
     pointer: VersionPointer,
 ) -> Result<i64, StoreError> {
-    let (space, at) = (if pointer.in_past { Space::Past } else { Space::Log }, pointer.position.key());
+    let space = if pointer.in_past { Space::Past } else { Space::Log };
+    let at = pointer.position.key();
     match reader.get_head(space, &at)? {
         None => Ok(0),
         Some(head) if pointer.in_past => {
@@ -100,6 +101,10 @@ impl Cursor {
     pub fn is_done(&self) -> bool {
         self.spaces >= SPACES.len()
     }
+
+    fn next_space(&mut self) {
+        *self = Cursor { spaces: self.spaces + 1, next: Bytes::new() };
+    }
 }
 
 impl Recount {
@@ -141,23 +146,31 @@ pub(super) fn count(
     entries_max: usize,
     visit: Visit<'_>,
 ) -> Result<i64, StoreError> {
-    let (mut sum, mut entries, mut read) = (0, 0, 0);
+    let mut sum = 0;
+    let mut entries = 0;
+    let mut read = 0;
     while let Some(&space) = SPACES.get(cursor.spaces) {
         let rest = Span { start: cursor.next.clone(), end: None };
         let rest = if space == Space::Current { rest.intersection(span) } else { rest };
-        let heads = (!rest.is_empty()).then(|| snapshot.scan_heads(space, rest, Direction::Forward));
-        for entry in heads.into_iter().flatten() {
+        if rest.is_empty() {
+            cursor.next_space();
+            continue;
+        }
+
+        for entry in snapshot.scan_heads(space, rest, Direction::Forward) {
             let (key, head) = entry?;
             let stored = key.len() + head.bytes.len();
             let bytes = entry_bytes(snapshot, state, span, space, (key.clone(), head), visit)?;
+            sum += bytes;
+            entries += 1;
             // A small change may have led to a large version in `Past`.
-            (sum, entries, read) = (sum + bytes, entries + 1, read + stored.max(bytes as usize));
+            read += stored.max(bytes as usize);
             if entries >= entries_max || read >= STEP_BYTES_MAX {
                 cursor.next = successor(&key);
                 return Ok(sum);
             }
         }
-        *cursor = Cursor { spaces: cursor.spaces + 1, next: Bytes::new() };
+        cursor.next_space();
     }
     Ok(sum)
 }
@@ -188,8 +201,10 @@ fn entry_bytes(
             }
             let own =
                 if change.deleted { deletion_bytes(&change.key) } else { logged_version_bytes(&change)? };
-            let past = change.previous.filter(|pointer| pointer.in_past);
-            let past = past.map_or(Ok(0), |pointer| superseded_bytes(reader, &change.key, pointer))?;
+            let past = match change.previous {
+                Some(pointer) if pointer.in_past => superseded_bytes(reader, &change.key, pointer)?,
+                _ => 0,
+            };
             (change.key, own + past)
         }
         _ => return Ok(LEASE_BYTES),
@@ -199,7 +214,7 @@ fn entry_bytes(
 }
 
 /// Visits the newest versions, and then the history. An older version is found through the change
-/// that has superseded it.
+/// that has superseded it. `visit` takes the key, the bytes, and whether they are history.
 pub(super) fn visit_by_age(
     reader: &impl Reader,
     visit: &mut dyn FnMut(&[u8], i64, bool),
@@ -210,9 +225,12 @@ pub(super) fn visit_by_age(
     }
     for entry in reader.scan_heads(Space::Log, Span::ALL, Direction::Forward) {
         let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-        let older =
-            change.previous.map_or(Ok(0), |pointer| superseded_bytes(reader, &change.key, pointer))?;
-        let bytes = older + if change.deleted { deletion_bytes(&change.key) } else { 0 };
+        let older = match change.previous {
+            Some(pointer) => superseded_bytes(reader, &change.key, pointer)?,
+            None => 0,
+        };
+        let own = if change.deleted { deletion_bytes(&change.key) } else { 0 };
+        let bytes = older + own;
         if bytes > 0 {
             visit(&change.key, bytes, true);
         }

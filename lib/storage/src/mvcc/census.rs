@@ -44,18 +44,20 @@ impl Census {
     pub fn quantiles(&self, span: &Span, pieces: usize) -> Vec<Bytes> {
         let keys = self.sampled(span);
         let total: u128 = keys.iter().map(|(_, points)| u128::from(*points)).sum();
-        let (mut quantiles, mut reached) = (Vec::new(), 0);
+        let mut quantiles = Vec::new();
+        let mut reached = 0;
         for (key, points) in keys {
             reached += u128::from(*points);
-            while quantiles.len() + 1 < pieces
-                && (quantiles.len() as u128 + 1) * total < reached * pieces as u128
-            {
+            // Cut number `n` is at `n / pieces` of the total.
+            let has_passed = |cut: usize| cut < pieces && cut as u128 * total < reached * pieces as u128;
+            while has_passed(quantiles.len() + 1) {
                 quantiles.push(key.clone());
             }
         }
         quantiles
     }
 
+    /// The keys of the sample within a span, each with its number of points.
     pub(super) fn sampled(&self, span: &Span) -> &[(Bytes, u64)] {
         let keys = &self.sample.keys;
         let from = &keys[keys.partition_point(|(key, _)| *key < span.start)..];
@@ -69,15 +71,19 @@ impl Census {
 struct Sample {
     /// The keys on which points have fallen, with the number of these.
     keys: Vec<(Bytes, u64)>,
+    /// The sum of the lengths of these keys.
     key_bytes: usize,
+    /// The bytes for each point. It doubles whenever the sample is thinned out.
     distance: u64,
+    /// The bytes that have been added.
     added: u64,
 }
 
 impl Sample {
     fn add(&mut self, bytes: u64, key: impl FnOnce() -> Bytes) {
         let points_below = |place: u64| {
-            let (stretch, within) = (place / self.distance, place % self.distance);
+            let stretch = place / self.distance;
+            let within = place % self.distance;
             stretch + u64::from(within > xxh3_64(&stretch.to_le_bytes()) % self.distance)
         };
         let points = points_below(self.added + bytes) - points_below(self.added);
@@ -91,19 +97,30 @@ impl Sample {
 
     fn thin_out(&mut self) {
         let dense = std::mem::replace(self, Sample { distance: self.distance * 2, ..Sample::default() });
-        dense.keys.into_iter().for_each(|(key, points)| self.add(points * dense.distance, || key));
+        for (key, points) in dense.keys {
+            self.add(points * dense.distance, || key);
+        }
     }
 }
 
 /// The sums of neighbouring spans. Without any span it ignores all changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SpanSums {
+    /// The first key of each span, ascending. A span ends where the next one begins.
     pub starts: Vec<Bytes>,
+    /// One sum for each of `starts`.
     bytes: Vec<i64>,
     /// The versions and deletions that were added since these numbers were last taken.
     pub changes: Vec<u64>,
     /// The additions of an operation that may be rolled back.
-    undo: Vec<(usize, i64)>,
+    undo: Vec<Addition>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Addition {
+    /// The place of the span among all.
+    rank: usize,
+    bytes: i64,
 }
 
 impl SpanSums {
@@ -119,13 +136,15 @@ impl SpanSums {
         self.bytes[rank] += bytes;
         self.changes[rank] += u64::from(bytes > 0);
         if may_roll_back {
-            self.undo.push((rank, bytes));
+            self.undo.push(Addition { rank, bytes });
         }
     }
 
     /// Adds the bytes from before its first change.
     pub fn add_census(&mut self, census: &Census) {
-        self.bytes.iter_mut().zip(&census.sums.bytes).for_each(|(sum, counted)| *sum += counted);
+        for (sum, counted) in self.bytes.iter_mut().zip(&census.sums.bytes) {
+            *sum += counted;
+        }
     }
 
     pub fn begin(&mut self) {
@@ -133,7 +152,9 @@ impl SpanSums {
     }
 
     pub fn rollback(&mut self) {
-        self.undo.drain(..).for_each(|(rank, bytes)| self.bytes[rank] -= bytes);
+        for Addition { rank, bytes } in self.undo.drain(..) {
+            self.bytes[rank] -= bytes;
+        }
     }
 
     pub(super) fn totals(&self) -> Vec<u64> {

@@ -70,33 +70,35 @@ impl<S: Reader> View<S> {
             if place_in(spans, &change.key).is_none() {
                 continue;
             }
+
             let LoggedChange { position, previous, .. } = change;
             if position.main <= revision {
                 if change.deleted {
                     visit(&change.key, position, None)?;
                 } else if change.version.is_some() {
-                    visit(
-                        &change.key,
-                        position,
-                        Some(&written_version(&self.snapshot, &change).map_err(explain)?),
-                    )?;
+                    let version = written_version(&self.snapshot, &change).map_err(explain)?;
+                    visit(&change.key, position, Some(&version))?;
                 }
             }
+
             // All other superseded versions are read with the change that wrote them.
-            if let Some(pointer) = previous
-                && (pointer.in_past || pointer.position.main < compacted)
-                && (position.main > compacted || pointer.position.main == compacted)
-                && pointer.position.main <= revision
-            {
+            let Some(pointer) = previous else { continue };
+            let written_at = pointer.position.main;
+            let is_outside_scan = pointer.in_past || written_at < compacted;
+            let outlives_compaction = position.main > compacted || written_at == compacted;
+            if is_outside_scan && outlives_compaction && written_at <= revision {
                 let version = superseded_version(&self.snapshot, pointer).map_err(explain)?;
                 visit(&change.key, pointer.position, Some(&version))?;
             }
         }
+
         for entry in spans.iter().flat_map(|span| self.snapshot.scan_uncached(Space::Current, span.clone())) {
             let (key, value) = entry.map_err(StoreError::from)?;
             let deletion = self.tombstones.deletion(&key, &value).map_err(damaged(Space::Current))?;
             let version = Version::decode_current(value).map_err(damaged(Space::Current))?;
+
             let main = version.position.main;
+            // The change that wrote it has this version, and was visited above.
             let is_met = version.version > 1 && main >= compacted;
             let is_forgotten = main < compacted && deletion.is_some_and(|at| at.main <= compacted);
             if !is_met && !is_forgotten && main <= revision {

@@ -86,6 +86,7 @@ struct Touched<'a> {
 }
 
 impl<'a> Touched<'a> {
+    /// Adds a put. The keys in `shared` are those of the other branch of the same transaction.
     fn put(&mut self, key: &'a [u8], shared: Option<&BTreeSet<&[u8]>>) -> Result<(), StoreError> {
         let twice = self.puts.contains(key) && shared.is_none_or(|shared| !shared.contains(key));
         if twice || self.deletes.iter().any(|range| deletes(range, key)) {
@@ -103,6 +104,7 @@ fn check_touched_once(branch: &[RequestOp]) -> Result<Touched<'_>, StoreError> {
             touched.deletes.push(range);
         }
     }
+
     for operation in branch {
         let RequestOp::Txn(nested) = operation else { continue };
         let success = check_touched_once(&nested.success)?;
@@ -116,6 +118,7 @@ fn check_touched_once(branch: &[RequestOp]) -> Result<Touched<'_>, StoreError> {
         touched.deletes.extend(success.deletes);
         touched.deletes.extend(failure.deletes);
     }
+
     for operation in branch {
         if let RequestOp::Put(put) = operation {
             touched.put(&put.key, None)?;
@@ -124,6 +127,7 @@ fn check_touched_once(branch: &[RequestOp]) -> Result<Touched<'_>, StoreError> {
     Ok(touched)
 }
 
+/// Whether a deletion conflicts with a put of `key`. One from a key on never does, as in etcd.
 fn deletes(range: &KeyRange, key: &[u8]) -> bool {
     range.end[..] != [0] && range.contains(key)
 }

@@ -14,6 +14,7 @@ use super::{
     LeaseId, Store, StoreError, Sweep,
     accounting::{deletion_bytes, logged_version_bytes, superseded_bytes, version_bytes},
     changes::place_in,
+    key_counts::CountChange,
     record::{LoggedChange, Version, attachment_key, damaged, milestone_span},
 };
 use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
@@ -45,35 +46,44 @@ impl<K: Kv> Store<K> {
         cursor: &mut ClearCursor,
         entries_max: usize,
     ) -> Result<Sweep, StoreError> {
-        let Some(&space) = SPACES.get(cursor.spaces).filter(|_| !spans.iter().all(Span::is_empty)) else {
+        let Some(&space) = SPACES.get(cursor.spaces) else { return Ok(Sweep::Done) };
+        if spans.iter().all(Span::is_empty) {
             return Ok(Sweep::Done);
-        };
+        }
         if spans.iter().any(|span| self.overlay.tombstones.first_overlapping(span, 0).is_some()) {
             return self.compact_step(entries_max);
         }
+
         self.flush()?;
         self.overlay.forget_history();
         let engine = self.overlay.engine.snapshot();
-        let (entries, is_last) = if space == Space::Log {
-            take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)
-        } else if space == Space::LeaseKey {
-            take(engine.scan_heads(space, cursor.rest.clone(), Direction::Forward), entries_max)
-        } else {
-            let stored =
-                |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
-            let left = spans.iter().map(|span| stored(span).intersection(&cursor.rest));
-            take(
-                left.filter(|span| !span.is_empty())
-                    .flat_map(|span| engine.scan_heads(space, span, Direction::Forward)),
-                entries_max,
-            )
-        }?;
+        let Taken { entries, is_last } = match space {
+            Space::Log => {
+                take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)?
+            }
+            Space::LeaseKey => {
+                take(engine.scan_heads(space, cursor.rest.clone(), Direction::Forward), entries_max)?
+            }
+            _ => {
+                let stored =
+                    |span: &Span| if space == Space::Milestone { milestone_span(span) } else { span.clone() };
+                let left = spans.iter().map(|span| stored(span).intersection(&cursor.rest));
+                let entries = left
+                    .filter(|span| !span.is_empty())
+                    .flat_map(|span| engine.scan_heads(space, span, Direction::Forward));
+                take(entries, entries_max)?
+            }
+        };
+
         let mut next = cursor.clone();
-        match entries.last().filter(|_| !is_last) {
-            Some((key, _)) if space == Space::Log => next.rest.end = Some(Bytes::copy_from_slice(key)),
-            Some((key, _)) => next.rest.start = successor(key),
-            None => next = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
+        match entries.last() {
+            Some((key, _)) if !is_last && space == Space::Log => {
+                next.rest.end = Some(Bytes::copy_from_slice(key))
+            }
+            Some((key, _)) if !is_last => next.rest.start = successor(key),
+            _ => next = ClearCursor { spaces: cursor.spaces + 1, rest: Span::ALL },
         }
+
         let mut deleted = Vec::new();
         for (key, head) in entries {
             // The key is a slice of a block of a table. A copy lets that be freed.
@@ -90,12 +100,13 @@ impl<K: Kv> Store<K> {
                     self.overlay.remove(Space::LeaseKey, attachment_key(version.lease, &key));
                 }
                 self.overlay.account(&key, -version_bytes(&key, &version) - head.omitted_bytes as i64);
-                deleted.push((key.clone(), false));
+                deleted.push(CountChange::deleted(key.clone()));
             } else if space == Space::LeaseKey && place_in(spans, &key[size_of::<LeaseId>()..]).is_none() {
                 continue;
             }
             self.overlay.remove(space, key);
         }
+
         self.counts.update(&mut self.overlay, &deleted)?;
         self.flush()?;
         *cursor = next;
@@ -118,19 +129,27 @@ impl<K: Kv> Store<K> {
     }
 }
 
-/// The entries of a step, and whether they are the last ones.
+/// The entries of a step.
+struct Taken {
+    entries: Vec<(Bytes, Head)>,
+    /// Whether no entry follows them.
+    is_last: bool,
+}
+
+/// Takes at least one entry, and more until a limit is reached.
 fn take<E: Into<StoreError>>(
     entries: impl Iterator<Item = Result<(Bytes, Head), E>>,
     entries_max: usize,
-) -> Result<(Vec<(Bytes, Head)>, bool), StoreError> {
-    let (mut taken, mut bytes) = (Vec::new(), 0);
+) -> Result<Taken, StoreError> {
+    let mut taken = Vec::new();
+    let mut bytes = 0;
     for entry in entries {
         if taken.len() >= entries_max.max(1) || bytes >= STEP_BYTES_MAX {
-            return Ok((taken, false));
+            return Ok(Taken { entries: taken, is_last: false });
         }
         let (key, value) = entry.map_err(Into::into)?;
         bytes += key.len() + value.bytes.len();
         taken.push((key, value));
     }
-    Ok((taken, true))
+    Ok(Taken { entries: taken, is_last: true })
 }

@@ -54,25 +54,33 @@ impl<K: Kv> Store<K> {
             self.flush()?;
             return Ok(Sweep::Unfinished);
         }
+
         let end = self.sweep_end();
         if swept.main >= end {
             self.end_sweep();
             return Ok(Sweep::Done);
         }
+
         let mut span = LoggedChange::span(swept, end);
         // All changes of a range tombstone have the same position, so the position is not enough.
         if let Some(next) = self.sweep_from.take() {
             span.start = next;
         }
+
         // A step that meets damage is repeated, and must not subtract a size twice.
         self.overlay.begin(true);
         self.overlay.ignored = Ignored::Log;
         let swept = self.sweep_changes(span.clone(), changes_max.max(1));
         self.overlay.ignored = Ignored::None;
-        let (changes, done) = swept.inspect_err(|_| {
-            self.overlay.rollback();
-            self.sweep_from = Some(span.start);
-        })?;
+        let (changes, done) = match swept {
+            Ok(swept) => swept,
+            Err(error) => {
+                self.overlay.rollback();
+                self.sweep_from = Some(span.start);
+                return Err(error);
+            }
+        };
+
         let next = changes.get(done);
         self.sweep_from = next.map(|change| change.log_key.clone());
         self.state.swept = match next.map(|change| change.position) {
@@ -98,21 +106,25 @@ impl<K: Kv> Store<K> {
         span: Span,
         changes_max: usize,
     ) -> Result<(Vec<LoggedChange>, usize), StoreError> {
-        let (mut changes, mut bytes, mut is_full) = (Vec::new(), 0, false);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
+        let mut is_full = false;
         for entry in self.overlay.scan_heads(Space::Log, span, Direction::Forward) {
-            let entry = entry?;
+            let (log_key, head) = entry?;
             is_full = changes.len() >= changes_max || bytes >= SWEPT_BYTES_MAX;
-            bytes += entry.1.bytes.len();
-            changes.push(LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?);
+            bytes += head.bytes.len();
+            changes.push(LoggedChange::decode_head((log_key, head)).map_err(damaged(Space::Log))?);
             if is_full {
                 break;
             }
         }
-        let (before, mut done) = (self.overlay.sum_bytes, 0);
+
+        // The change that exceeded the limits only marks where the next step begins.
+        let sweepable = changes.len() - usize::from(is_full);
+        let before = self.overlay.sum_bytes;
+        let mut done = 0;
         // A small change may point to a large version.
-        while done < changes.len() - usize::from(is_full)
-            && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64
-        {
+        while done < sweepable && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64 {
             self.forget_before(&changes[done])?;
             done += 1;
         }
@@ -134,24 +146,29 @@ impl<K: Kv> Store<K> {
         let Some(RangeTombstone { span, position }) = self.overlay.tombstones.oldest().cloned() else {
             return Ok(());
         };
-        let (mut taken, mut bytes, mut next) = (Vec::new(), 0, None);
-        for (seen, entry) in
-            self.overlay.scan_heads(Space::Current, span.clone(), Direction::Forward).enumerate()
-        {
+
+        let mut taken = Vec::new();
+        let mut bytes = 0;
+        let mut next = None;
+        let heads = self.overlay.scan_heads(Space::Current, span.clone(), Direction::Forward);
+        for (seen, entry) in heads.enumerate() {
             let (key, head) = entry?;
             if seen > 0 && (seen >= keys_max || bytes >= bytes_max) {
                 next = Some(key);
                 break;
             }
-            if Version::decode_position(&head.bytes).map_err(damaged(Space::Current))? < position {
+            let written_at = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
+            if written_at < position {
                 bytes += key.len() + head.bytes.len() + head.omitted_bytes;
                 taken.push((key, head));
             }
         }
+
         for entry in taken {
             let (key, value) = self.overlay.whole(entry)?;
             expand_key(&mut self.overlay, &self.state, &key, value, position)?;
         }
+
         let done = Span { start: span.start, end: next.clone().or(span.end) };
         // The block was lost after the deletion, whose events the history now lacks.
         self.overlay.note_passed(|| done.clone());
@@ -184,6 +201,7 @@ impl<K: Kv> Store<K> {
             self.overlay.remove(space, key);
             self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
         }
+
         if watchable {
             return Ok(());
         }

@@ -5,6 +5,8 @@
 //! learn that: to watches, standbys and backups it counts as compacted up to the next revision. A
 //! gap among the milestones records the break, and ends with the compaction that passes it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::{
@@ -64,6 +66,7 @@ impl<K: Kv> Store<K> {
         if matches!(self.overlay.newest(key, false), Ok(Some(_))) {
             return false;
         }
+
         let span = Span::of_key(key);
         let awaits_sweep = self.overlay.tombstones.first_overlapping(&span, 0).is_some();
         // Deletions are recorded only beside an original, and each further one begins a new list.
@@ -109,15 +112,9 @@ impl<K: Kv> Store<K> {
             passed.is_empty() || tolerance >= Tolerance::LastCopy,
             "expected only the last copy to pass a gap, found {passed:?} with {tolerance:?}"
         );
-        if let Some((first, last)) = unread.first().zip(unread.last()) {
-            self.add_past_gap(revisions(first.main, last.main + 1));
-            let is_unread =
-                |main| unread.range(Position { main, sub: 0 }..).next().is_some_and(|it| it.main == main);
-            for event in events {
-                event.prev_kv.take_if(|previous| is_unread(previous.mod_revision));
-            }
-            self.repair.recheck_values();
-        }
+
+        self.record_unread(&unread, events);
+
         self.break_history(&passed, revision);
         let replaced = Vec::from_iter(passed.iter().filter(|span| self.is_replaced_key(span)));
         for span in deleted.iter().chain(replaced).filter(|span| !span.is_empty()) {
@@ -129,8 +126,25 @@ impl<K: Kv> Store<K> {
             }
         }
         self.detach_given_up(&passed);
+
         let explain = |error| format!("the change is done, but its answer is not known: {error}");
         incomplete.map(|error| StoreError::Engine(explain(error)))
+    }
+
+    /// Records that the history lacks the values of the `unread` versions, and takes these
+    /// versions from the events.
+    fn record_unread(&mut self, unread: &BTreeSet<Position>, events: &mut [Event]) {
+        let (Some(first), Some(last)) = (unread.first(), unread.last()) else { return };
+        self.add_past_gap(revisions(first.main, last.main + 1));
+
+        let is_unread = |main| {
+            let next = unread.range(Position { main, sub: 0 }..).next();
+            next.is_some_and(|position| position.main == main)
+        };
+        for event in events {
+            event.prev_kv.take_if(|previous| is_unread(previous.mod_revision));
+        }
+        self.repair.recheck_values();
     }
 
     /// Whether a span is a whole gap of a single key, and that key has been put again.
@@ -170,22 +184,24 @@ impl<K: Kv> Store<K> {
         }
         let stale = self.overlay.without_guesses(|overlay| {
             let live = overlay.live();
-            let is_stale = |attachment: &Bytes| {
-                let Ok((lease, key)) = split_lease_key(attachment.clone()) else { return false };
-                let has_other_lease = || {
-                    let newest = newest_without_value(&live, &key);
-                    newest.is_ok_and(|newest| newest.is_none_or(|version| version.lease != lease))
-                };
-                passed.iter().any(|span| span.contains(&key)) && has_other_lease()
-            };
             let attachments = overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward);
             let attachments = attachments.map_while(Result::ok).map(|(attachment, _)| attachment);
-            Vec::from_iter(attachments.filter(is_stale))
+            Vec::from_iter(attachments.filter(|attachment| is_stale(&live, attachment, passed)))
         });
         for attachment in stale {
             self.overlay.remove(Space::LeaseKey, attachment);
         }
     }
+}
+
+/// Whether an attachment is of a key in `passed` that no longer has this lease.
+fn is_stale(live: &impl Reader, attachment: &Bytes, passed: &[Span]) -> bool {
+    let Ok((lease, key)) = split_lease_key(attachment.clone()) else { return false };
+    if !passed.iter().any(|span| span.contains(&key)) {
+        return false;
+    }
+    let newest = newest_without_value(live, &key);
+    newest.is_ok_and(|newest| newest.is_none_or(|version| version.lease != lease))
 }
 
 impl<S: Reader> View<S> {

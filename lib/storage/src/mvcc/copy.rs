@@ -23,13 +23,11 @@ use super::{
     encoding::{DecodeError, Decoder, put_bytes, put_signed, put_span, with_checksum, without_checksum},
     range_tombstones::LiveReader,
     record::{LoggedChange, Position, Version, damaged},
-    state::REVISION_MAX,
+    state::{FIRST_CHANGE, REVISION_MAX},
     versions::{keys_with_versions_at, written_version},
 };
 use crate::kv::{Direction, Entry, KvError, Reader, Space, Span, successor};
 
-/// The revision of the first change of a store.
-const FIRST_CHANGE: Revision = 2;
 const VERSION: u8 = 1;
 const TAG_END: u8 = 0;
 const TAG_PUT: u8 = 1;
@@ -38,6 +36,8 @@ const TAG_DELETE: u8 = 2;
 const ENTRY_BYTES: usize = 32;
 /// Entries that are read and not sent count this fraction of their size: they cost time, too.
 const SKIPPED_FRACTION: usize = 8;
+/// The longest key of a place: a sub-revision, a key, and the byte that makes a successor.
+const PLACE_BYTES_MAX: usize = size_of::<u32>() + KEY_BYTES_MAX + 1;
 
 /// How far a copy has come. It is valid for the span of the copy, and for every part of that span.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -109,7 +109,7 @@ impl CopyCursor {
         }
     }
 
-    /// The binary form.
+    /// The binary form, which [`CopyCursor::decode`] reads.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         put_signed(&mut out, self.base);
@@ -127,12 +127,13 @@ impl CopyCursor {
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         const WHAT: &str = "the cursor of a copy";
         let mut decoder = Decoder::new(bytes);
-        let (base, revision) = (decoder.signed(WHAT)?, decoder.signed(WHAT)?);
+        let base = decoder.signed(WHAT)?;
+        let revision = decoder.signed(WHAT)?;
         let is_key = decoder.flag(WHAT)?;
         // A copy, so that the cursor does not keep a page in memory.
         let rest = Bytes::copy_from_slice(&decoder.rest());
-        // 5: a sub-revision, and the byte that makes a successor.
-        if base < 0 || !(base..=REVISION_MAX + 1).contains(&revision) || rest.len() > KEY_BYTES_MAX + 5 {
+        let has_sound_revisions = base >= 0 && (base..=REVISION_MAX + 1).contains(&revision);
+        if !has_sound_revisions || rest.len() > PLACE_BYTES_MAX {
             return Err(DecodeError::OutOfRange { what: WHAT });
         }
         Ok(Self { base, next: if is_key { Place::Key(rest) } else { Place::Change(revision, rest) } })
@@ -172,14 +173,17 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<Bytes, StoreError> {
         let mut page = PageWriter::new(span, cursor);
-        let mut next =
-            self.visit_page(parts, cursor, until, bytes_max, |key, at, it| page.add(key, at, it))?;
+        let add = |key: &[u8], position, version: Option<&Version>| page.add(key, position, version);
+        let mut next = self.visit_page(parts, cursor, until, bytes_max, add)?;
+
+        // The keys of the first part have ended, but the span may go on behind it.
         let has_ended =
             cursor.next_key().is_some() && next.next_key().is_none() && cursor.base > FIRST_CHANGE;
-        if let Some(end) =
-            parts.first().and_then(|part| part.end.clone()).filter(|end| has_ended && span.contains(end))
+        if has_ended
+            && let Some(end) = parts.first().and_then(|part| part.end.as_ref())
+            && span.contains(end)
         {
-            next.next = Place::Key(end);
+            next.next = Place::Key(end.clone());
         }
         Ok(page.finish(&next))
     }
@@ -193,11 +197,13 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
         visit: impl FnMut(&[u8], Position, Option<&Version>),
     ) -> Result<CopyCursor, StoreError> {
-        let (base, current) = (cursor.base, self.state.revision);
+        let base = cursor.base;
+        let current = self.state.revision;
         if until.max(base) > current {
             return Err(StoreError::FutureRevision { requested: until.max(base), current });
         }
         self.check_unbroken(spans, cursor.oldest_needed())?;
+
         let next = self.read_retained(spans, cursor.oldest_needed(), |_| match &cursor.next {
             Place::Key(key) => {
                 let Some(first) = spans.first() else { return Ok(cursor.next.clone()) };
@@ -206,7 +212,7 @@ impl<S: Reader> View<S> {
             }
             Place::Change(revision, within) => {
                 let tombstones =
-                    spans.iter().filter_map(|it| self.tombstones.first_overlapping(it, *revision));
+                    spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, *revision));
                 let end = tombstones.fold(until + 1, Revision::min);
                 if *revision >= end {
                     return Ok(cursor.next.clone());
@@ -219,6 +225,7 @@ impl<S: Reader> View<S> {
         Ok(CopyCursor { base, next })
     }
 
+    /// Visits the versions of a span that are older than `base`. Returns the next place.
     fn visit_base(
         &self,
         span: &Span,
@@ -229,6 +236,7 @@ impl<S: Reader> View<S> {
         if base <= FIRST_CHANGE || span.is_empty() {
             return Ok(Place::before(base));
         }
+
         let reader = LiveReader { inner: &Uncached(&self.snapshot), tombstones: &self.tombstones };
         let mut bytes = 0;
         for found in keys_with_versions_at(&reader, span, base) {
@@ -257,9 +265,10 @@ impl<S: Reader> View<S> {
         for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
             if place_in(spans, &change.key).is_some() {
-                let version = (!change.deleted).then(|| written_version(&self.snapshot, &change));
-                let version = version.transpose()?;
-                bytes += ENTRY_BYTES + change.key.len() + version.as_ref().map_or(0, |it| it.value.len());
+                let version =
+                    if change.deleted { None } else { Some(written_version(&self.snapshot, &change)?) };
+                let value_bytes = version.as_ref().map_or(0, |version| version.value.len());
+                bytes += ENTRY_BYTES + change.key.len() + value_bytes;
                 visit(&change.key, change.position, version.as_ref());
             } else {
                 let size = ENTRY_BYTES + change.key.len() + change.version_length();
@@ -348,28 +357,37 @@ impl CopyPage {
     /// belong together.
     pub fn merge(pages: &[CopyPage]) -> Option<Bytes> {
         let CopyPage { span, cursor, next, .. } = pages.iter().min_by_key(|page| &page.next.next)?;
-        if cursor.next_key().is_some() || pages.iter().any(|it| (&it.span, &it.cursor) != (span, cursor)) {
+        let belong_together = pages.iter().all(|page| page.span == *span && page.cursor == *cursor);
+        if cursor.next_key().is_some() || !belong_together {
             return None;
         }
-        let within =
-            |page: &CopyPage| page.changes.partition_point(|it| Place::at(it.position, &it.key) < next.next);
-        let mut changes: Vec<_> = pages.iter().flat_map(|page| &page.changes[..within(page)]).collect();
+
+        let is_included = |change: &CopiedChange| Place::at(change.position, &change.key) < next.next;
+        let mut changes = Vec::new();
+        for page in pages {
+            changes.extend(&page.changes[..page.changes.partition_point(is_included)]);
+        }
         changes.sort_by_key(|change| (change.position, &change.key));
         let mut merged = PageWriter::new(span, cursor);
-        changes.iter().for_each(|change| merged.add(&change.key, change.position, change.version.as_ref()));
+        for change in changes {
+            merged.add(&change.key, change.position, change.version.as_ref());
+        }
         Some(merged.finish(next))
     }
 
     /// Its versions and deletions.
     pub fn changes(&self) -> impl ExactSizeIterator<Item = KeyChange> {
-        self.changes.iter().map(|it| KeyChange::of(it.key.clone(), it.position, it.version.as_ref()))
+        self.changes
+            .iter()
+            .map(|change| KeyChange::of(change.key.clone(), change.position, change.version.as_ref()))
     }
 
     /// The page of a copy of only those keys that are also in `span`.
     #[must_use]
     pub fn within(&self, span: &Span) -> Self {
         let changes = self.changes.iter().filter(|change| span.contains(&change.key)).cloned().collect();
-        let (cursor, next) = (self.cursor.clone(), self.next.clone());
+        let cursor = self.cursor.clone();
+        let next = self.next.clone();
         Self { span: self.span.intersection(span), cursor, next, changes }
     }
 
@@ -384,7 +402,8 @@ impl CopyPage {
     /// The leases that its versions name, with repetitions.
     #[doc(hidden)]
     pub fn leases(&self) -> impl Iterator<Item = LeaseId> {
-        self.changes.iter().filter_map(|it| Some(it.version.as_ref()?.lease)).filter(|id| *id != 0)
+        let versions = self.changes.iter().filter_map(|change| change.version.as_ref());
+        versions.map(|version| version.lease).filter(|id| *id != 0)
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
@@ -393,15 +412,18 @@ impl CopyPage {
         decoder.format(WHAT, VERSION)?;
         let span = decoder.span(WHAT)?;
         let cursor = CopyCursor::decode(decoder.bytes(WHAT)?)?;
+
         let mut changes = Vec::new();
         loop {
             let is_put = match decoder.byte(WHAT)? {
                 TAG_END => break,
-                tag @ (TAG_PUT | TAG_DELETE) => tag == TAG_PUT,
+                TAG_PUT => true,
+                TAG_DELETE => false,
                 tag => return Err(DecodeError::UnknownTag { what: WHAT, tag }),
             };
-            let (key, position) = (decoder.bytes("key")?, Position::take(&mut decoder, "revision")?);
-            let version = is_put.then(|| take_version(&mut decoder, position)).transpose()?;
+            let key = decoder.bytes("key")?;
+            let position = Position::take(&mut decoder, "revision")?;
+            let version = if is_put { Some(take_version(&mut decoder, position)?) } else { None };
             changes.push(CopiedChange { key, position, version });
         }
         Ok(Self { span, cursor, changes, next: CopyCursor::decode(decoder.rest())? })

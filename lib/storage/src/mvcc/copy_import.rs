@@ -24,8 +24,9 @@ use super::{
     check::check_key,
     copy::{CopiedChange, CopyPage, Place},
     import::COMPACTED_VERSION,
+    key_counts::CountChange,
     record::{LoggedChange, Position, Version, attachment_key, damaged, milestone_key},
-    state::REVISION_MAX,
+    state::{FIRST_CHANGE, REVISION_MAX},
     versions::{expand_key, supersede},
 };
 use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span};
@@ -46,7 +47,7 @@ impl<K: Kv> Store<K> {
         page: &Bytes,
     ) -> Result<CopyCursor, StoreError> {
         let page = CopyPage::of(page)?;
-        if (&page.span, &page.cursor) != (span, cursor) {
+        if page.span != *span || page.cursor != *cursor {
             return Err(refused("the page that was asked for", "another one"));
         }
         self.import_decoded(page)
@@ -59,7 +60,9 @@ impl<K: Kv> Store<K> {
     pub fn import_decoded(&mut self, page: CopyPage) -> Result<CopyCursor, StoreError> {
         self.check_page(&page)?;
         self.overlay.forget_history();
-        let (span, cursor) = (&page.span, &page.cursor);
+
+        let span = &page.span;
+        let cursor = &page.cursor;
         if cursor.next_key().is_some_and(Bytes::is_empty) {
             let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
                 || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
@@ -68,6 +71,7 @@ impl<K: Kv> Store<K> {
             }
             self.record_base(span, cursor.base)?;
         }
+
         // The first pages only add keys to an empty span, so they cannot fail halfway.
         let adds_keys = cursor.next_key().is_some();
         self.overlay.begin(!adds_keys);
@@ -78,10 +82,12 @@ impl<K: Kv> Store<K> {
             let previous = if adds_keys { Ok(None) } else { self.previous_of(&change, cursor.base) };
             let previous = previous.inspect_err(|_| self.overlay.rollback())?;
             if previous.is_some() != change.version.is_some() {
-                created_or_deleted.push((change.key.clone(), change.version.is_some()));
+                created_or_deleted
+                    .push(CountChange { key: change.key.clone(), is_created: change.version.is_some() });
             }
             self.write_change(change, previous);
         }
+
         self.overlay.begin(false);
         self.counts.update(&mut self.overlay, &created_or_deleted)?;
         // The page may have added changes to a position that is swept in part.
@@ -118,10 +124,12 @@ impl<K: Kv> Store<K> {
     /// Checks everything that does not depend on the store's keys.
     fn check_page(&self, page: &CopyPage) -> Result<(), StoreError> {
         let CopyPage { span, cursor, changes, next } = page;
-        let (base, compacted) = (cursor.base, self.state.compacted);
+        let base = cursor.base;
+        let compacted = self.state.compacted;
         if base > compacted {
             return Err(refused(&format!("a copy from revision {compacted} or before"), &base.to_string()));
         }
+
         let last = match cursor.next {
             Place::Key(_) => Place::before(base),
             Place::Change(..) if self.imports_later_pages => Place::before(REVISION_MAX),
@@ -130,12 +138,13 @@ impl<K: Kv> Store<K> {
         if next.base != base || next.next < cursor.next || next.next > last {
             return Err(refused("a page that ends within the store's revisions", "another end"));
         }
+
         let mut before = None;
         for CopiedChange { key, position, version } in changes {
             let (place, revisions) = match cursor.next {
-                Place::Key(_) if version.is_some() => (Place::Key(key.clone()), 2..base),
+                Place::Key(_) if version.is_some() => (Place::Key(key.clone()), FIRST_CHANGE..base),
                 Place::Key(_) => return Err(refused("a version", "a deletion")),
-                Place::Change(..) => (Place::at(*position, key), 2..REVISION_MAX),
+                Place::Change(..) => (Place::at(*position, key), FIRST_CHANGE..REVISION_MAX),
             };
             let is_sound = span.contains(key)
                 && check_key(key).is_ok()
@@ -162,9 +171,10 @@ impl<K: Kv> Store<K> {
         let mut previous = None;
         // A version that is not kept needs no read of its value.
         let needs_value = !self.state.is_swept(*position) || !self.overlay.tombstones.is_empty();
-        let head = match needs_value {
-            true => self.overlay.newest(key, true)?.map(Head::from),
-            false => self.overlay.get_head(Space::Current, key)?,
+        let head = if needs_value {
+            self.overlay.newest(key, true)?.map(Head::from)
+        } else {
+            self.overlay.get_head(Space::Current, key)?
         };
         if let Some(Head { bytes: value, omitted_bytes }) = head {
             match self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))? {
@@ -176,6 +186,7 @@ impl<K: Kv> Store<K> {
                 }
             }
         }
+
         let number = version.as_ref().map(|version| version.version);
         let follows = match &previous {
             Some((previous, _)) => {
@@ -184,10 +195,12 @@ impl<K: Kv> Store<K> {
             // The version before a change at the base is compacted.
             None => number == Some(1) || position.main == base,
         };
-        if !follows && previous.is_none() && self.imports_lacking_keys {
+        if !follows {
+            let is_lacking = previous.is_none() && self.imports_lacking_keys;
+            if !is_lacking {
+                return Err(refused("the next version of a key", &describe(key, *position)));
+            }
             self.raise_compacted(self.state.compacted.max(position.main));
-        } else if !follows {
-            return Err(refused("the next version of a key", &describe(key, *position)));
         }
         Ok(previous)
     }
@@ -195,7 +208,9 @@ impl<K: Kv> Store<K> {
     /// Writes a change on top of the key's `previous` version, decoded and as it is in `Current`.
     pub(super) fn write_change(&mut self, change: CopiedChange, previous: Option<(Version, Bytes)>) {
         let CopiedChange { key, position, version } = change;
-        let (overlay, state) = (&mut self.overlay, &self.state);
+        let overlay = &mut self.overlay;
+        let state = &self.state;
+
         let detached = previous.as_ref().map_or(0, |(previous, _)| previous.lease);
         let attached = version.as_ref().map_or(0, |version| version.lease);
         if detached != attached && detached != 0 {
@@ -204,35 +219,39 @@ impl<K: Kv> Store<K> {
         if detached != attached && attached != 0 {
             overlay.put(Space::LeaseKey, attachment_key(attached, &key), Bytes::new());
         }
+
         let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
         overlay.account(&key, version.as_ref().map_or(0, |version| version_bytes(&key, version)));
         if state.is_swept(position) {
             overlay.account(&key, -previous_bytes);
-            return match version {
-                Some(version) => overlay.put(Space::Current, key, version.encode_current()),
-                None => overlay.remove(Space::Current, key),
-            };
+            overlay.change(Space::Current, key, version.map(|version| version.encode_current()));
+            return;
         }
+
         // The sweep leaves the changes at the compacted revision, but not the versions before it.
-        let pointer = previous
-            .filter(|(previous, _)| position >= state.swept || previous.position.main == position.main)
-            .map_or(COMPACTED_VERSION, |(previous, value)| supersede(overlay, state, &previous, value));
+        let pointer = match previous {
+            Some((previous, value)) if position >= state.swept || previous.position.main == position.main => {
+                supersede(overlay, state, &previous, value)
+            }
+            _ => COMPACTED_VERSION,
+        };
         if pointer == COMPACTED_VERSION {
             overlay.account(&key, -previous_bytes);
         }
         if version.as_ref().is_none_or(Version::leaves_milestone) {
             overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
         }
+
         let Some(version) = version else {
             overlay.account(&key, deletion_bytes(&key));
             let log_key = LoggedChange::expanded_log_key(position, &key);
             overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
-            return overlay.remove(Space::Current, key);
+            overlay.remove(Space::Current, key);
+            return;
         };
         let pointer = (version.version > 1).then_some(pointer);
         let put = LoggedChange::encode_put(&mut overlay.arena, pointer, &key, &version);
-        overlay.put(Space::Current, put.current.0, put.current.1);
-        overlay.put(Space::Log, put.logged.0, put.logged.1);
+        overlay.put_encoded(put);
     }
 }
 

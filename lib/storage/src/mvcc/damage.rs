@@ -76,6 +76,7 @@ impl<K: Kv> Store<K> {
     pub fn review_damage(&mut self) -> Result<bool, StoreError> {
         self.review_originals();
         self.overlay.kept_values.waived_at.take_if(|revision| *revision != self.state.revision);
+
         let mut findings = self.overlay.engine.take_findings();
         findings.values.extend(std::mem::take(&mut self.values.unreviewed));
         let known = self.values.entries.len();
@@ -85,12 +86,14 @@ impl<K: Kv> Store<K> {
                 self.values.entries.insert(value);
             }
         }
+
         let has_values = self.values.entries.len() > known;
         if has_values {
             self.values.has_changed = true;
             self.repair.note_new_values();
             self.flush()?;
         }
+
         self.blocks = findings.blocks;
         if self.blocks.are_lost() {
             self.excise(K::excise)?;
@@ -111,6 +114,7 @@ impl<K: Kv> Store<K> {
         if self.blocks != Blocks::Sound {
             return Ok(true);
         }
+
         // Without a gap, the newest original may have been released already.
         let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
         let is_kept = has_gap && self.kept_through(wanted).is_some();
@@ -138,6 +142,7 @@ impl<K: Kv> Store<K> {
         if self.overlay.tolerance != Tolerance::Lenient || is_record_full {
             return Ok(());
         }
+
         let unread = self.overlay.concessions.unread_keys.iter().map(|key| (Space::Current, key.clone()));
         let unknown = Vec::from_iter(unread.filter(|value| !self.values.entries.contains(value)));
         if unknown.is_empty() {
@@ -160,13 +165,15 @@ impl<K: Kv> Store<K> {
 
     /// The damage as of the last [`Store::review_damage`] and the repairs since.
     pub fn damage(&self) -> Damage {
-        let (values, gaps) = (&self.values.entries, &self.overlay.gaps);
+        let values = &self.values.entries;
+        let gaps = &self.overlay.gaps;
         let newest_values = values.range((Space::Current, Bytes::new())..(Space::Past, Bytes::new()));
         let newest = newest_values.clone().count() + gaps.of(Space::Current).count();
-        let value = |(space, key): &(Space, Bytes)| describe_value(*space, key);
-        let first = (newest_values.map(value).chain(gaps.of(Space::Current).map(Gap::describe)))
-            .chain(values.iter().map(value).chain(gaps.iter().map(Gap::describe)))
-            .next();
+        let describe = |(space, key): &(Space, Bytes)| describe_value(*space, key);
+        let of_newest = newest_values.map(describe).chain(gaps.of(Space::Current).map(Gap::describe));
+        let of_any = values.iter().map(describe).chain(gaps.iter().map(Gap::describe));
+        let first = of_newest.chain(of_any).next();
+
         let compacted = revisions(0, self.state.compacted);
         let held = Span { end: None, ..revisions(self.sweep_end(), self.sweep_end()) };
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
@@ -224,7 +231,9 @@ impl<K: Kv> Store<K> {
         if self.overlay.gaps != self.flushed_gaps {
             self.overlay.change(Space::Meta, GAPS_KEY, self.overlay.gaps.encode());
             if self.overlay.gaps.of(Space::Current).next().is_none() {
-                self.deletion_records().into_iter().for_each(|key| self.overlay.remove(Space::Meta, key));
+                for key in self.deletion_records() {
+                    self.overlay.remove(Space::Meta, key);
+                }
             }
         }
         if std::mem::take(&mut self.values.has_changed) {
@@ -241,16 +250,14 @@ impl<K: Kv> Store<K> {
             }
             return;
         }
+
         self.overlay.has_originals = self.overlay.engine.originals() > 0;
         let needs_original = |gap: &Gap| matches!(gap.space, Space::Current | Space::Log | Space::Past);
         let is_needed = |gaps: &Gaps| gaps.iter().any(needs_original);
         // Only what is flushed becomes durable.
         let has_gaps = is_needed(&self.overlay.gaps) || is_needed(&self.flushed_gaps);
-        if !has_gaps
-            && self.values.entries.is_empty()
-            && !self.values.has_changed
-            && self.blocks == Blocks::Sound
-        {
+        let has_values = !self.values.entries.is_empty() || self.values.has_changed;
+        if !has_gaps && !has_values && self.blocks == Blocks::Sound {
             self.overlay.engine.release_originals();
             self.overlay.kept_values = KeptValues::default();
         }
@@ -270,21 +277,25 @@ impl<K: Kv> Store<K> {
         self.flush()?;
         // These stay in the original, to whose gaps they belong.
         let records = self.deletion_records();
-        let (overlay, counts, state) = (&mut self.overlay, &self.counts, self.state);
-        let (mut gaps, mut is_done) = (overlay.gaps.clone(), false);
+        let overlay = &mut self.overlay;
+        let counts = &self.counts;
+        let state = self.state;
+        let mut gaps = overlay.gaps.clone();
+        let mut is_done = false;
+
         let outcome = excise(&mut overlay.engine, &mut |lost| {
             is_done = true;
             let mut batch = Batch::default();
             for (space, span) in lost.iter().cloned() {
                 if RESIDENT.contains(&space) {
-                    let entries = overlay
-                        .resident
-                        .iter()
-                        .flat_map(|it| it.scan(space, span.clone(), Direction::Forward));
-                    entries.flatten().for_each(|(key, value)| batch.push(space, key, Some(value)));
+                    let Some(resident) = &overlay.resident else { continue };
+                    for (key, value) in resident.scan(space, span, Direction::Forward).flatten() {
+                        batch.push(space, key, Some(value));
+                    }
                 } else if space == Space::Count {
-                    let entries = counts.entries().filter(|(key, _)| span.contains(key));
-                    entries.for_each(|(key, value)| batch.push(space, key, Some(value)));
+                    for (key, value) in counts.entries().filter(|(key, _)| span.contains(key)) {
+                        batch.push(space, key, Some(value));
+                    }
                 } else if matches!(space, Space::Log | Space::Past) {
                     // The future is not lost, and members may have other keys for one revision.
                     let last = span.end.map_or(state.revision, |end| revision_of(&end).min(state.revision));
@@ -294,7 +305,10 @@ impl<K: Kv> Store<K> {
                     gaps.add(space, Span { start: span.start.max(Bytes::from_static(&[0])), ..span }, 0);
                 }
             }
-            records.iter().for_each(|key| batch.push(Space::Meta, key.clone(), None));
+            for key in &records {
+                batch.push(Space::Meta, key.clone(), None);
+            }
+
             for gap in gaps.iter() {
                 let has_copy = RESIDENT.contains(&gap.space) || gap.space == Space::Count;
                 assert!(!has_copy, "expected no gap in what is also in memory, found {gap:?}");
@@ -303,17 +317,21 @@ impl<K: Kv> Store<K> {
                 let stays = gaps.of(old.space).any(|gap| gap.span.covers(&old.span));
                 assert!(stays, "expected an excision to close no gap, found {old:?} missing in {gaps:?}");
             }
+
             let state = State { has_gaps: !gaps.is_empty(), ..state };
             batch.push(Space::Meta, GAPS_KEY, gaps.encode());
             batch.push(Space::Meta, STATE_KEY, Some(state.encode_with(&overlay.tombstones)));
             batch
         })?;
+
         if !is_done {
             return Ok(outcome);
         }
         overlay.set_gaps(gaps);
         overlay.has_originals = overlay.engine.originals() > 0;
-        records.into_iter().for_each(|key| overlay.remove(Space::Meta, key));
+        for key in records {
+            overlay.remove(Space::Meta, key);
+        }
         self.repair = Repair { has_orphans: self.repair.has_orphans, ..Repair::default() };
         // A count that is under way reads the lost blocks.
         self.restart_count()?;
@@ -327,6 +345,9 @@ impl<S: Reader> View<S> {
     /// Fails if entries may be missing anywhere.
     pub(super) fn check_whole(&self) -> Result<(), StoreError> {
         let gaps: &Gaps = &self.snapshot.gaps;
-        Ok(Space::ALL.into_iter().try_for_each(|space| gaps.check(space, &Span::ALL))?)
+        for space in Space::ALL {
+            gaps.check(space, &Span::ALL)?;
+        }
+        Ok(())
     }
 }

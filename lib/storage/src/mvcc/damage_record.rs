@@ -68,6 +68,7 @@ pub(super) struct Concessions {
     pub unread: BTreeSet<Position>,
     /// The keys of these versions.
     pub unread_keys: Vec<Bytes>,
+    /// The damage that the last of these reads has met.
     pub unread_because: Option<StoreError>,
     /// The keys that it has deleted, if there are gaps.
     pub deleted: Vec<Span>,
@@ -105,10 +106,21 @@ impl DamagedValues {
     /// The list is only a hint, so one that cannot be read is an empty one.
     pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
         let mut decoder = Decoder::new(reader.get(Space::Meta, &VALUES_KEY)?.unwrap_or_default());
-        let next = || Some((Space::from_number(decoder.byte("").ok()?)?, decoder.bytes("").ok()?));
-        Ok(Self { entries: std::iter::from_fn(next).collect(), ..Self::default() })
+        let mut values = Self::default();
+        while let Some(value) = take_value(&mut decoder) {
+            values.entries.insert(value);
+        }
+        Ok(values)
     }
 
+    /// Notes that the value of an entry is not damaged any more, if it was.
+    pub fn remove(&mut self, space: Space, key: Bytes) {
+        if self.entries.remove(&(space, key)) {
+            self.has_changed = true;
+        }
+    }
+
+    /// The entry in `Meta`; `None` if no value is damaged.
     pub fn encode(&self) -> Option<Bytes> {
         let mut out = Vec::new();
         for (space, key) in &self.entries {
@@ -117,6 +129,14 @@ impl DamagedValues {
         }
         (!out.is_empty()).then(|| out.into())
     }
+}
+
+/// The space and key of the next damaged value; `None` at the end, or if it cannot be decoded.
+fn take_value(decoder: &mut Decoder) -> Option<(Space, Bytes)> {
+    const WHAT: &str = "a damaged value";
+    let space = Space::from_number(decoder.byte(WHAT).ok()?)?;
+    let key = decoder.bytes(WHAT).ok()?;
+    Some((space, key))
 }
 
 /// Reads the spaces of which the store keeps a second copy.

@@ -27,6 +27,8 @@ pub(super) const DELETIONS_PREFIX: u8 = 8;
 const OF_KEY: u8 = 0;
 const OF_RANGE: u8 = 1;
 const OF_LEASE: u8 = 2;
+/// The length of the prefix and the kind, with which the key of each record begins.
+const TAG_BYTES: usize = 2;
 
 /// The deletions of some keys.
 #[derive(Debug, Default)]
@@ -53,17 +55,25 @@ impl Deletions {
     pub fn records_for(keys: &Span) -> [Span; 3] {
         let ranges = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_RANGE]));
         let leases = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_LEASE]));
-        let end = keys.end.as_ref().map_or(ranges.start.clone(), |end| Self::record_of_key(end).0);
-        [Span { start: Self::record_of_key(&keys.start).0, end: Some(end) }, ranges, leases]
+        let end = keys.end.as_ref().map_or(ranges.start.clone(), |end| Self::name_for_key(end));
+        [Span { start: Self::name_for_key(&keys.start), end: Some(end) }, ranges, leases]
     }
 
     pub fn record_of_key(key: &[u8]) -> Entry {
-        ([&[DELETIONS_PREFIX, OF_KEY], key].concat().into(), Bytes::new())
+        (Self::name_for_key(key), Bytes::new())
     }
 
     /// The record for all keys of a lease. A client may use its id again.
     pub fn record_of_lease(id: LeaseId) -> Entry {
-        ([&[DELETIONS_PREFIX, OF_LEASE][..], &lease_key(id)].concat().into(), Bytes::new())
+        (Self::name_for_lease(id), Bytes::new())
+    }
+
+    fn name_for_key(key: &[u8]) -> Bytes {
+        [&[DELETIONS_PREFIX, OF_KEY], key].concat().into()
+    }
+
+    fn name_for_lease(id: LeaseId) -> Bytes {
+        [&[DELETIONS_PREFIX, OF_LEASE][..], &lease_key(id)].concat().into()
     }
 
     /// The record for the versions of a span that are older than the revision `before`.
@@ -75,14 +85,15 @@ impl Deletions {
         let mut value = Vec::new();
         put_span(&mut value, span);
         put_signed(&mut value, before);
-        ([&[DELETIONS_PREFIX, OF_RANGE][..], &xxh3_128(&value).to_be_bytes()].concat().into(), value.into())
+        let name = [&[DELETIONS_PREFIX, OF_RANGE][..], &xxh3_128(&value).to_be_bytes()].concat();
+        (name.into(), value.into())
     }
 
     /// Adds a record.
     pub fn add(&mut self, (key, value): Entry) -> Result<(), StoreError> {
         const WHAT: &str = "a deletion within a gap";
         if key.starts_with(&[DELETIONS_PREFIX, OF_KEY]) {
-            self.keys.insert(key.slice(2..));
+            self.keys.insert(key.slice(TAG_BYTES..));
             return Ok(());
         }
         if key.starts_with(&[DELETIONS_PREFIX, OF_LEASE]) {
@@ -105,7 +116,7 @@ impl Deletions {
     pub fn contains(&self, key: &[u8], version: &Version) -> bool {
         let revision = version.position.main;
         self.keys.contains(key)
-            || (version.lease != 0 && self.leases.contains(&Self::record_of_lease(version.lease).0))
+            || (version.lease != 0 && self.leases.contains(&Self::name_for_lease(version.lease)))
             || self.ranges.iter().any(|range| revision < range.before && range.span.contains(key))
     }
 }

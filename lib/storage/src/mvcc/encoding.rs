@@ -12,6 +12,8 @@ use crate::kv::Span;
 
 /// The length of the checksum at the end of a chunk or a page.
 pub(crate) const CHECKSUM_BYTES: usize = 4;
+/// The bit of a varint's byte that says that another byte follows.
+const CONTINUES: u8 = 0x80;
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -64,8 +66,8 @@ pub enum DecodeError {
 }
 
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
+    while number >= u64::from(CONTINUES) {
+        out.push(number as u8 | CONTINUES);
         number >>= 7;
     }
     out.push(number as u8);
@@ -116,8 +118,8 @@ impl Input for Bytes {
 
 impl Input for &[u8] {
     fn take_front(&mut self, length: usize) -> Self {
-        let front;
-        (front, *self) = self.split_at(length);
+        let (front, rest) = self.split_at(length);
+        *self = rest;
         front
     }
 }
@@ -133,7 +135,8 @@ impl Decoder {
     }
 
     pub fn span(&mut self, what: &'static str) -> Result<Span, DecodeError> {
-        let (start, has_end) = (self.bytes(what)?, self.flag(what)?);
+        let start = self.bytes(what)?;
+        let has_end = self.flag(what)?;
         let end = self.bytes(what)?;
         Ok(Span { start, end: has_end.then_some(end) })
     }
@@ -169,8 +172,8 @@ impl<B: Input> Decoder<B> {
             if index == 9 && *byte > 1 {
                 return Err(DecodeError::OutOfRange { what });
             }
-            number |= u64::from(byte & 0x7f) << (7 * index);
-            if byte & 0x80 == 0 {
+            number |= u64::from(byte & !CONTINUES) << (7 * index);
+            if byte & CONTINUES == 0 {
                 self.rest.advance(index + 1);
                 return Ok(number);
             }
@@ -197,9 +200,10 @@ impl<B: Input> Decoder<B> {
 
     /// Length-prefixed bytes, as a slice of the input.
     pub fn bytes(&mut self, what: &'static str) -> Result<B, DecodeError> {
-        let length = self.varint(what)?;
-        let length = usize::try_from(length).ok().filter(|length| *length <= self.rest.len());
-        Ok(self.rest.take_front(length.ok_or(DecodeError::Truncated { what })?))
+        match usize::try_from(self.varint(what)?) {
+            Ok(length) if length <= self.rest.len() => Ok(self.rest.take_front(length)),
+            _ => Err(DecodeError::Truncated { what }),
+        }
     }
 
     /// Exactly `N` bytes.

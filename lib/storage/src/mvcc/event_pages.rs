@@ -78,19 +78,23 @@ impl<K: Kv> Store<K> {
         if !from.within.is_empty() || from.revision <= self.state.compacted {
             return None;
         }
-        let (mut end, mut events, mut bytes) = (until.min(self.flushed.revision) + 1, Vec::new(), 0);
+
+        let mut end = until.min(self.flushed.revision) + 1;
+        let mut events = Vec::new();
+        let mut bytes = 0;
         for (sub, event) in self.overlay.recent.between(from.revision, end)? {
             if bytes >= bytes_max.max(1) {
                 end = event.kv.mod_revision;
                 break;
             }
             if place_in(spans, &event.kv.key).is_some() {
-                let prev_kv = event.prev_kv.as_ref().filter(|_| prev_kv).cloned();
+                let prev_kv = if prev_kv { event.prev_kv.clone() } else { None };
                 let event = Event { kind: event.kind, kv: event.kv.clone(), prev_kv };
                 bytes += event_bytes(&event) + EVENT_OVERHEAD;
                 events.push((sub, event));
             }
         }
+
         let is_whole = events.last().is_none_or(|(_, last)| last.kv.mod_revision < end);
         is_whole.then(|| EventPage { events, next: EventCursor::at(end) })
     }
@@ -111,12 +115,14 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<EventPage, StoreError> {
         // The log has the deletions of a range tombstone once all of it is expanded.
-        let tombstones = spans.iter().filter_map(|it| self.tombstones.first_overlapping(it, from.revision));
+        let tombstones =
+            spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, from.revision));
         let end = tombstones.fold(until.min(self.state.revision) + 1, Revision::min);
         let mut page = EventPage { events: Vec::new(), next: EventCursor::at(end).max(from.clone()) };
         if spans.is_empty() || from.revision >= end {
             return Ok(page);
         }
+
         self.check_unbroken(spans, from.revision)?;
         self.read_retained(spans, from.revision, |oldest| {
             let mut logged = LoggedChange::span(Position { main: from.revision, sub: 0 }, end);
@@ -124,9 +130,11 @@ impl<S: Reader> View<S> {
             if logged.is_empty() {
                 return Ok(page);
             }
-            let (mut bytes, mut previous) = (0, Position { main: from.revision, sub: 0 });
-            for (read, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate()
-            {
+
+            let mut bytes = 0;
+            let mut previous = Position { main: from.revision, sub: 0 };
+            let heads = self.snapshot.scan_heads(Space::Log, logged, Direction::Forward);
+            for (read, entry) in heads.enumerate() {
                 let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
                 let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
@@ -138,6 +146,7 @@ impl<S: Reader> View<S> {
                     page.next = EventCursor { revision: main, within };
                     break;
                 }
+
                 previous = change.position;
                 if place_in(spans, &change.key).is_some() {
                     let event = self.event(change, prev_kv && main > oldest)?;

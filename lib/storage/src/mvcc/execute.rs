@@ -21,12 +21,12 @@ use super::{
     StoreError, Tolerance, TxnRequest, TxnResponse,
     accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
     check::check_key,
+    key_counts::CountChange,
     overlay::Overlay,
     range::range,
     range_tombstones::LiveReader,
     record::{
-        EncodedPut, LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key,
-        split_lease_key,
+        LoggedChange, Position, Version, attachment_key, damaged, lease_key, milestone_key, split_lease_key,
     },
     state::{State, Window},
     versions::{as_damage, expand_key, newest_version, newest_without_value, supersede},
@@ -38,12 +38,24 @@ pub(super) struct Execution<'a, K> {
     overlay: &'a mut Overlay<K>,
     /// The state before the operation.
     before: State,
+    /// The number of changes so far.
     changes: u32,
     /// The number of the present step, in a divided keyspace (`parts.rs`).
     step: Option<u32>,
+    /// `None` if nobody wants them.
     events: Option<Vec<Event>>,
-    /// Keys that were created (true) or deleted (false), in order.
-    created_or_deleted: Vec<(Bytes, bool)>,
+    /// The keys that were created or deleted, in order.
+    created_or_deleted: Vec<CountChange>,
+}
+
+/// What an operation has done.
+pub(super) struct Executed {
+    /// The store's revision after the operation.
+    pub revision: Revision,
+    /// Empty if they were not collected.
+    pub events: Vec<Event>,
+    /// The keys that it has created or deleted, in order.
+    pub created_or_deleted: Vec<CountChange>,
 }
 
 impl<'a, K: Reader> Execution<'a, K> {
@@ -52,13 +64,11 @@ impl<'a, K: Reader> Execution<'a, K> {
         Self { overlay, before, changes: 0, step: None, events, created_or_deleted: Vec::new() }
     }
 
-    /// The store's revision after the operation, its events, and the keys that it created (true) or
-    /// deleted (false), in order.
-    pub fn finish(self) -> (Revision, Vec<Event>, Vec<(Bytes, bool)>) {
+    pub fn finish(self) -> Executed {
         let revision = self.revision();
         let mut events = self.events.unwrap_or_default();
         use_first_previous(&mut events);
-        (revision, events, self.created_or_deleted)
+        Executed { revision, events, created_or_deleted: self.created_or_deleted }
     }
 
     /// Gives the changes that follow this sub-revision.
@@ -96,10 +106,12 @@ impl<'a, K: Reader> Execution<'a, K> {
             let needs_previous = request.ignore_value || request.ignore_lease;
             self.pass_missing(&request.key, needs_previous, request.prev_kv)?;
         }
+
         // The checks are in etcd's order, which differs in transactions: those are checked before
         // they run.
         check_lease(&self.overlay.live(), request)?;
         check_previous(request, previous.as_ref())?;
+
         let value = match &previous {
             Some(previous) if request.ignore_value => previous.value.clone(),
             _ => request.value.clone(),
@@ -116,18 +128,20 @@ impl<'a, K: Reader> Execution<'a, K> {
             lease,
             value,
         };
+
         let key = &request.key;
         let pointer = match (&previous, replaced) {
             (Some(previous), Some(replaced)) => {
-                self.overlay
-                    .note_superseded(position, version_bytes(key, previous) + replaced.omitted_bytes as i64);
+                let bytes = version_bytes(key, previous) + replaced.omitted_bytes as i64;
+                self.overlay.note_superseded(position, bytes);
                 Some(supersede(self.overlay, &self.before, previous, replaced.bytes))
             }
             _ => {
-                self.created_or_deleted.push((key.clone(), true));
+                self.created_or_deleted.push(CountChange::created(key.clone()));
                 None
             }
         };
+
         let detached = previous.as_ref().map_or(0, |previous| previous.lease);
         if detached != lease {
             self.detach(detached, key);
@@ -140,11 +154,10 @@ impl<'a, K: Reader> Execution<'a, K> {
         {
             self.overlay.put(Space::Milestone, milestone_key(key, position), pointer.encode_milestone());
         }
-        let EncodedPut { logged, current } =
-            LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
-        self.overlay.put(Space::Current, current.0, current.1);
-        self.overlay.put(Space::Log, logged.0, logged.1);
+        let encoded = LoggedChange::encode_put(&mut self.overlay.arena, pointer, key, &version);
+        self.overlay.put_encoded(encoded);
         self.overlay.account(key, version_bytes(key, &version));
+
         if self.events.is_none() && !request.prev_kv {
             return Ok(PutResponse { prev_kv: None });
         }
@@ -153,7 +166,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             let kv = version.into_key_value(key.clone());
             events.push(Event { kind: EventKind::Put, kv, prev_kv: previous.clone() });
         }
-        Ok(PutResponse { prev_kv: previous.filter(|_| request.prev_kv) })
+        Ok(PutResponse { prev_kv: if request.prev_kv { previous } else { None } })
     }
 
     pub fn delete(&mut self, request: &DeleteRequest) -> Result<DeleteResponse, StoreError> {
@@ -209,6 +222,7 @@ impl<'a, K: Reader> Execution<'a, K> {
                 }
             }
         }
+
         let has_lost_attachments =
             self.overlay.gaps.check(Space::LeaseKey, &Span::prefix(lease_key(id))).is_err();
         if has_lost_attachments && !self.overlay.must_change_nothing() {
@@ -216,6 +230,7 @@ impl<'a, K: Reader> Execution<'a, K> {
             self.overlay.note_passed(|| Span::ALL);
             self.overlay.record_end_of_lease(id);
         }
+
         self.overlay.remove(Space::Lease, lease_key(id));
         self.overlay.sum_bytes -= LEASE_BYTES;
         Ok(())
@@ -310,13 +325,14 @@ impl<'a, K: Reader> Execution<'a, K> {
     ) -> Result<Option<KeyValue>, StoreError> {
         let version = Version::decode_current(replaced.clone()).map_err(damaged(Space::Current))?;
         let position = self.next_position();
-        if let Some(error) = self.unread_because(Some(&version)).filter(|_| wanted) {
+        if wanted && let Some(error) = self.unread_because(Some(&version)) {
             self.overlay.concessions.incomplete = Some(error);
         }
+
         let pointer = supersede(self.overlay, &self.before, &version, replaced);
         self.detach(version.lease, &key);
         self.overlay.remove(Space::Current, key.clone());
-        self.created_or_deleted.push((key.clone(), false));
+        self.created_or_deleted.push(CountChange::deleted(key.clone()));
         self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
         let (log_key, logged_key) = match self.step {
             Some(_) => (LoggedChange::expanded_log_key(position, &key), &[][..]),
@@ -324,6 +340,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         };
         self.overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, logged_key));
         self.overlay.account(&key, deletion_bytes(&key));
+
         if self.events.is_none() && !wanted {
             return Ok(None);
         }
@@ -353,7 +370,8 @@ impl<'a, K: Reader> Execution<'a, K> {
     fn unread_because(&self, version: Option<&Version>) -> Option<StoreError> {
         let concessions = &self.overlay.concessions;
         let error = concessions.unread_because.as_ref()?;
-        concessions.unread.contains(&version?.position).then(|| error.clone())
+        let is_unread = concessions.unread.contains(&version?.position);
+        is_unread.then(|| error.clone())
     }
 
     /// Whether the value of a superseded version is needed.
@@ -373,6 +391,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         let Some(Head { bytes: value, omitted_bytes }) = head else { return Ok(None) };
         let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
         let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
+
         if omitted_bytes > 0 && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
             return self.newest(key, true);
         }
@@ -443,7 +462,8 @@ pub(super) fn attached_keys<R: Reader>(reader: &R, id: LeaseId) -> Result<Vec<By
     let mut keys = Vec::new();
     for entry in reader.scan(Space::LeaseKey, Span::prefix(lease_key(id)), Direction::Forward) {
         let (attachment, _) = entry?;
-        keys.push(split_lease_key(attachment).map_err(damaged(Space::LeaseKey))?.1);
+        let (_, key) = split_lease_key(attachment).map_err(damaged(Space::LeaseKey))?;
+        keys.push(key);
     }
     Ok(keys)
 }
@@ -460,7 +480,8 @@ pub(super) fn first_attached_key<R: Reader>(
     let Some((attachment, _)) = reader.first(Space::LeaseKey, span, Direction::Forward)? else {
         return Ok(None);
     };
-    Ok(Some(split_lease_key(attachment).map_err(damaged(Space::LeaseKey))?.1))
+    let (_, key) = split_lease_key(attachment).map_err(damaged(Space::LeaseKey))?;
+    Ok(Some(key))
 }
 
 /// The previous version in an event is the one before its *revision*. If an operation changed a key
@@ -481,6 +502,7 @@ fn use_first_previous(events: &mut [Event]) {
     }
 }
 
+/// Whether a transaction succeeds with the next choice of its path, and the operations that run.
 fn branch(request: &TxnRequest, chosen: Option<bool>) -> (bool, &[RequestOp]) {
     if chosen.expect("the path has one choice for every transaction on it") {
         (true, &request.success)
@@ -503,7 +525,8 @@ fn choose_path<R: Reader>(
         }
     }
     path.push_back(holds);
-    for operation in branch(request, Some(holds)).1 {
+    let (_, operations) = branch(request, Some(holds));
+    for operation in operations {
         if let RequestOp::Txn(nested) = operation {
             choose_path(reader, nested, path)?;
         }
@@ -516,7 +539,8 @@ fn check_path_puts<R: Reader>(
     request: &TxnRequest,
     path: &mut dyn Iterator<Item = &bool>,
 ) -> Result<(), StoreError> {
-    for operation in branch(request, path.next().copied()).1 {
+    let (_, operations) = branch(request, path.next().copied());
+    for operation in operations {
         match operation {
             RequestOp::Put(put) => {
                 check_key(&put.key)?;
@@ -537,9 +561,12 @@ fn check_path_ranges(
     request: &TxnRequest,
     path: &mut dyn Iterator<Item = &bool>,
 ) -> Result<(), StoreError> {
-    for operation in branch(request, path.next().copied()).1 {
+    let (_, operations) = branch(request, path.next().copied());
+    for operation in operations {
         match operation {
-            RequestOp::Range(request) => window.resolve(request.revision).map(drop)?,
+            RequestOp::Range(request) => {
+                window.resolve(request.revision)?;
+            }
             RequestOp::Txn(nested) => check_path_ranges(window, nested, path)?,
             RequestOp::Put(_) | RequestOp::Delete(_) => {}
         }
@@ -553,10 +580,8 @@ fn check_previous(request: &PutRequest, previous: Option<&Version>) -> Result<()
 }
 
 pub(super) fn check_lease<R: Reader>(reader: &R, request: &PutRequest) -> Result<(), StoreError> {
-    if request.lease != 0
-        && !request.ignore_lease
-        && reader.get(Space::Lease, &lease_key(request.lease))?.is_none()
-    {
+    let needs_lease = request.lease != 0 && !request.ignore_lease;
+    if needs_lease && reader.get(Space::Lease, &lease_key(request.lease))?.is_none() {
         return Err(StoreError::LeaseNotFound(request.lease));
     }
     Ok(())
@@ -581,7 +606,8 @@ pub(super) fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<
 fn holds_for_all(reader: &impl Reader, compare: &Compare) -> Result<bool, StoreError> {
     let mut any = false;
     for entry in reader.scan(Space::Current, compare.range.span(), Direction::Forward) {
-        let version = Version::decode_current(entry?.1).map_err(damaged(Space::Current))?;
+        let (_, value) = entry?;
+        let version = Version::decode_current(value).map_err(damaged(Space::Current))?;
         if !holds_for(compare, Some(&version)) {
             return Ok(false);
         }
@@ -650,7 +676,7 @@ mod tests {
             let txn = TxnRequest { compare, success: vec![RequestOp::Put(put)], failure: Vec::new() };
             let mut execution = Execution::new(&mut overlay, state, compares);
             assert!(execution.txn(&txn).unwrap().succeeded);
-            state.revision = execution.finish().0;
+            state.revision = execution.finish().revision;
             assert_eq!(overlay.engine.1.take(), 1, "version {version} of {key}");
             let batch = overlay.take_batch();
             overlay.engine.0.write(batch).unwrap();

@@ -30,7 +30,9 @@ impl FirstOutcome {
     /// The outcome of an operation that has taken this [path](super::Decision::path).
     pub fn of_path(path: &[bool]) -> FirstOutcome {
         let mut choices = Choices::default();
-        path.iter().for_each(|has_succeeded| choices.add(*has_succeeded));
+        for has_succeeded in path {
+            choices.add(*has_succeeded);
+        }
         choices.outcome()
     }
 }
@@ -39,7 +41,9 @@ impl FirstOutcome {
 #[derive(Default)]
 struct Choices {
     count: usize,
+    /// One bit for each of the first [`CHOICES_MAX`] choices, which is set if it has failed.
     failures: u8,
+    /// Whether a choice has failed for which there is no bit.
     has_late_failure: bool,
 }
 
@@ -100,7 +104,8 @@ impl<K> Overlay<K> {
             return Ok(None);
         }
         let FirstOutcome::Changed { failures } = self.binding_outcome() else {
-            return self.check_counters(txn).map(|()| None);
+            self.check_counters(txn)?;
+            return Ok(None);
         };
         let mut path = Vec::new();
         follow(txn, failures, &mut path);

@@ -57,13 +57,9 @@ impl Gaps {
     /// Adds a gap, and merges it with those that it overlaps. Those of `Past` only say where to
     /// look, so one suffices.
     pub fn add(&mut self, space: Space, span: Span, until: Revision) {
-        let is_merged = |it: &Gap| it.space == space && (space == Space::Past || it.span.overlaps(&span));
+        let is_merged = |gap: &Gap| gap.space == space && (space == Space::Past || gap.span.overlaps(&span));
         let (merged, mut gaps): (Vec<Gap>, Vec<Gap>) = self.iter().cloned().partition(is_merged);
-        gaps.push(merged.into_iter().fold(Gap { space, span, until }, |one, other| {
-            let end = one.span.end.zip(other.span.end).map(|(one, other)| one.max(other));
-            let span = Span { start: one.span.start.min(other.span.start), end };
-            Gap { space, span, until: one.until.max(other.until) }
-        }));
+        gaps.push(merged.into_iter().fold(Gap { space, span, until }, Gap::merged_with));
         self.set(gaps);
     }
 
@@ -75,14 +71,19 @@ impl Gaps {
     /// Records that no entry of a span is missing any more.
     pub fn close(&mut self, space: Space, span: &Span) {
         let may_divide = self.may_divide();
-        let left = |gap: &Gap| {
-            let parts =
-                [Direction::Forward, Direction::Backward].map(|it| before(gap.span.clone(), span, it));
-            let stays = gap.space != space || (!may_divide && !parts.iter().any(Span::is_empty));
-            let parts = if stays { vec![gap.span.clone()] } else { parts.to_vec() };
-            Vec::from_iter(parts.into_iter().map(|span| Gap { span, ..gap.clone() }))
-        };
-        self.set(self.iter().flat_map(left).collect());
+        let mut left = Vec::new();
+        for gap in self.iter() {
+            let below = before(gap.span.clone(), span, Direction::Forward);
+            let above = before(gap.span.clone(), span, Direction::Backward);
+            let would_divide = !below.is_empty() && !above.is_empty();
+            if gap.space != space || (would_divide && !may_divide) {
+                left.push(gap.clone());
+            } else {
+                left.push(Gap { span: below, ..*gap });
+                left.push(Gap { span: above, ..*gap });
+            }
+        }
+        self.set(left);
     }
 
     fn set(&mut self, mut gaps: Vec<Gap>) {
@@ -97,7 +98,10 @@ impl Gaps {
 
     /// Fails if entries of a span may be missing.
     pub fn check(&self, space: Space, span: &Span) -> Result<(), KvError> {
-        self.of(space).find(|gap| gap.span.overlaps(span)).map_or(Ok(()), |gap| Err(gap.error()))
+        match self.of(space).find(|gap| gap.span.overlaps(span)) {
+            Some(gap) => Err(gap.error()),
+            None => Ok(()),
+        }
     }
 
     /// Passes on the result of a read of one key, unless it may be wrong.
@@ -106,7 +110,10 @@ impl Gaps {
         if self.is_empty() || found.is_some() || space == Space::Past {
             return Ok(found);
         }
-        self.of(space).find(|gap| gap.span.contains(key)).map_or(Ok(None), |gap| Err(gap.error()))
+        match self.of(space).find(|gap| gap.span.contains(key)) {
+            Some(gap) => Err(gap.error()),
+            None => Ok(None),
+        }
     }
 
     /// The part of a span that a scan may read, and the error with which it then ends.
@@ -121,12 +128,14 @@ impl Gaps {
             return (span, None);
         }
         let mut met = self.of(space).filter(|gap| gap.span.overlaps(&span));
-        match if direction == Direction::Forward { met.next() } else { met.next_back() } {
+        let first = if direction == Direction::Forward { met.next() } else { met.next_back() };
+        match first {
             Some(gap) => (before(span.clone(), &gap.span, direction), Some(Err(gap.error()))),
             None => (span.clone(), None),
         }
     }
 
+    /// The entry in `Meta`; `None` if there is no gap.
     pub fn encode(&self) -> Option<Bytes> {
         let mut out = Vec::new();
         for gap in self.iter() {
@@ -137,22 +146,34 @@ impl Gaps {
         (!out.is_empty()).then(|| out.into())
     }
 
+    /// Reads the gaps of a store whose state says that it has some.
     pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
-        let decode = |bytes: Option<Bytes>| {
-            const WHAT: &str = "a gap";
-            let (mut decoder, mut gaps) = (Decoder::new(bytes?), Vec::new());
-            while !decoder.is_empty() {
-                let space = Space::from_number(decoder.byte(WHAT).ok()?)?;
-                gaps.push(Gap { space, span: decoder.span(WHAT).ok()?, until: decoder.signed(WHAT).ok()? });
-            }
-            Some(Self(Some(Arc::new(gaps))))
-        };
         let unknown = || damaged(Space::Meta)(DecodeError::OutOfRange { what: "the list of gaps" });
-        decode(reader.get(Space::Meta, &GAPS_KEY)?).ok_or_else(unknown)
+        reader.get(Space::Meta, &GAPS_KEY)?.and_then(Self::decode).ok_or_else(unknown)
+    }
+
+    fn decode(bytes: Bytes) -> Option<Self> {
+        const WHAT: &str = "a gap";
+        let mut decoder = Decoder::new(bytes);
+        let mut gaps = Vec::new();
+        while !decoder.is_empty() {
+            let space = Space::from_number(decoder.byte(WHAT).ok()?)?;
+            let span = decoder.span(WHAT).ok()?;
+            let until = decoder.signed(WHAT).ok()?;
+            gaps.push(Gap { space, span, until });
+        }
+        Some(Self(Some(Arc::new(gaps))))
     }
 }
 
 impl Gap {
+    /// The smallest gap that covers both, which are of one space.
+    fn merged_with(self, other: Gap) -> Gap {
+        let start = self.span.start.min(other.span.start);
+        let end = self.span.end.zip(other.span.end).map(|(one, other)| one.max(other));
+        Gap { space: self.space, span: Span { start, end }, until: self.until.max(other.until) }
+    }
+
     /// The words for what may be missing.
     pub fn describe(&self) -> String {
         let Span { start, end } = &self.span;
@@ -182,8 +203,9 @@ impl Gap {
 
 /// The revision with which a key of `Log` or `Past` begins, or a bound of such keys.
 pub(super) fn revision_of(key: &[u8]) -> Revision {
-    let mut revision = [0; 8];
-    key.iter().zip(&mut revision).for_each(|(from, to)| *to = *from);
+    let mut revision = [0; size_of::<Revision>()];
+    let length = key.len().min(revision.len());
+    revision[..length].copy_from_slice(&key[..length]);
     Revision::from_be_bytes(revision)
 }
 

@@ -88,15 +88,8 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<(u64, CopyCursor), StoreError> {
         let mut sum = Sum::default();
-        let next = self.visit_page(
-            std::slice::from_ref(span),
-            cursor,
-            revision,
-            bytes_max,
-            |key, position, version| {
-                sum.add(key, position, version);
-            },
-        )?;
+        let add = |key: &[u8], position, version: Option<&Version>| sum.add(key, position, version);
+        let next = self.visit_page(std::slice::from_ref(span), cursor, revision, bytes_max, add)?;
         Ok((sum.hash, next))
     }
 
@@ -122,10 +115,8 @@ impl<S: Reader> View<S> {
             hasher.number(space as u64);
             for entry in self.live().scan(space, Span::ALL, Direction::Forward) {
                 let (key, value) = entry?;
-                if space != Space::Meta
-                    || !([STATE_KEY, BASES_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(&key)
-                        || key[0] == DELETIONS_PREFIX)
-                {
+                let is_left_out = space == Space::Meta && is_bookkeeping(&key);
+                if !is_left_out {
                     hasher.bytes(&key);
                     hasher.bytes(&value);
                 }
@@ -136,7 +127,8 @@ impl<S: Reader> View<S> {
 
     /// Hashes each version once. The sum does not depend on the order in which they are read.
     fn sums(&self, spans: &[Span], compacted: Revision, revision: Revision) -> Result<Vec<u64>, StoreError> {
-        let (mut sums, mut sum) = (vec![0_u64; spans.len()], Sum::default());
+        let mut sums = vec![0_u64; spans.len()];
+        let mut sum = Sum::default();
         self.visit_changes(spans, compacted, revision, |key, position, version| {
             sum.add(key, position, version);
             let total = &mut sums[place_in(spans, key).expect("only the keys of the spans are visited")];
@@ -145,6 +137,11 @@ impl<S: Reader> View<S> {
         })?;
         Ok(sums)
     }
+}
+
+/// Whether an entry of `Meta` is the store's record of itself, which may differ between replicas.
+fn is_bookkeeping(key: &Bytes) -> bool {
+    [STATE_KEY, BASES_KEY, SIZE_KEY, GAPS_KEY, VALUES_KEY].contains(key) || key[0] == DELETIONS_PREFIX
 }
 
 #[derive(Default)]
@@ -170,6 +167,7 @@ impl Hasher {
 #[derive(Default)]
 struct Sum {
     hash: u64,
+    /// The encoding of the last change; kept for its allocation.
     one: Vec<u8>,
 }
 

@@ -54,11 +54,12 @@ impl<S: Reader> View<S> {
         limits: HistoryLimits,
     ) -> Result<HistoryPage, StoreError> {
         let mut page = HistoryPage { events: Vec::new(), next_revision: from };
-        self.fill(&mut page, &[range.span()], prev_kv, limits).map(|()| page)
+        self.fill(&mut page, &[range.span()], prev_kv, limits)?;
+        Ok(page)
     }
 
-    /// The same for the keys of several spans, which ascend and do not overlap. The page ends
-    /// before damaged history, so only a page that begins there fails.
+    /// Like [`View::history`], for the keys of several spans, which ascend and do not overlap. The
+    /// page ends before damaged history, so only a page that begins there fails.
     ///
     /// # Errors
     /// [`StoreError::Compacted`] if `from` is compacted, and others if the store cannot be read.
@@ -88,18 +89,22 @@ impl<S: Reader> View<S> {
         prev_kv: bool,
         limits: HistoryLimits,
     ) -> Result<(), StoreError> {
-        let (from, compacted) = (page.next_revision, self.state.compacted);
+        let from = page.next_revision;
+        let compacted = self.state.compacted;
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
         self.check_unbroken(spans, from)?;
+
         // The log has the deletions of a range tombstone once all of it is expanded.
         let tombstones = spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, from));
         let end = tombstones.min().unwrap_or(self.state.revision + 1);
         if from >= end {
             return Ok(());
         }
-        let (mut bytes, logged) = (0, LoggedChange::span(Position { main: from, sub: 0 }, end));
+
+        let mut bytes = 0;
+        let logged = LoggedChange::span(Position { main: from, sub: 0 }, end);
         for (changes, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate() {
             let (log_key, head) = entry?;
             // Most changes may be of other keys, so this does not take the entry apart.
@@ -109,9 +114,12 @@ impl<S: Reader> View<S> {
                 || bytes >= limits.bytes_max
                 || changes >= limits.changes_max;
             let at = change.position.main;
-            if std::mem::replace(&mut page.next_revision, at) < at && is_full {
+            let begins_revision = page.next_revision < at;
+            page.next_revision = at;
+            if begins_revision && is_full {
                 return Ok(());
             }
+
             if place_in(spans, change.key).is_some() {
                 let change = LoggedChange::decode_head((log_key, head)).map_err(damaged(Space::Log))?;
                 let event = self.event(change, prev_kv && at > compacted);
@@ -139,12 +147,14 @@ impl<S: Reader> View<S> {
         } else {
             None
         };
+
         if change.deleted {
             let kv = KeyValue { key: change.key, mod_revision: main, ..KeyValue::default() };
             return Ok(Event { kind: EventKind::Delete, kv, prev_kv });
         }
         let version = written_version(&self.snapshot, &change)?;
-        let prev_kv = prev_kv.filter(|_| version.create_revision != main);
+        let is_creation = version.create_revision == main;
+        let prev_kv = if is_creation { None } else { prev_kv };
         Ok(Event { kind: EventKind::Put, kv: version.into_key_value(change.key), prev_kv })
     }
 }

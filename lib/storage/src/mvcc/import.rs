@@ -34,7 +34,7 @@ use super::{
         milestone_key, split, split_lease_key,
     },
     snapshot::Installer,
-    state::{REVISION_MAX, STATE_KEY, State},
+    state::{FIRST_CHANGE, REVISION_MAX, STATE_KEY, State},
     store::Store,
     versions::supersede,
 };
@@ -55,7 +55,9 @@ pub struct Importer<T> {
     overlay: Overlay<T>,
     /// The state after the last change.
     state: State,
+    /// The position of the last change that was added. The next one must be later.
     last: Option<Position>,
+    /// The leases that were added. A key is attached only to one of these.
     leases: BTreeSet<LeaseId>,
     /// The size of the changes that the engine does not have yet.
     pending_bytes: usize,
@@ -125,12 +127,14 @@ impl<K: Kv> Importer<InPlace<K>> {
                 Some(_) => Err(refused("the engine has a store already".to_owned())),
             };
         };
+
         let last =
             Position::take(&mut Decoder::new(progress), "imported position").map_err(damaged(Space::Meta))?;
         importer.last = Some(last);
         importer.state.revision = importer.state.revision.max(last.main);
         for entry in importer.overlay.scan(Space::Lease, Span::ALL, Direction::Forward) {
-            let (id, _) = split_lease_key(entry?.0).map_err(damaged(Space::Lease))?;
+            let (key, _) = entry?;
+            let (id, _) = split_lease_key(key).map_err(damaged(Space::Lease))?;
             importer.leases.insert(id);
         }
         Ok(importer)
@@ -205,7 +209,8 @@ impl<T: Staging> Importer<T> {
     /// # Errors
     /// When it does not fit those before, or the engine fails.
     pub fn add(&mut self, change: &KeyChange) -> Result<(), StoreError> {
-        let (kv, has_lease) = (&change.kv, self.leases.contains(&change.kv.lease));
+        let kv = &change.kv;
+        let has_lease = self.leases.contains(&kv.lease);
         let position = Position { main: kv.mod_revision, sub: change.sub_revision };
         ChangeWriter { overlay: &mut self.overlay, state: self.state, has_lease }.add(change, self.last)?;
         self.last = Some(position);
@@ -269,29 +274,37 @@ impl<T: Reader> ChangeWriter<'_, T> {
         let KeyChange { kv, sub_revision, deleted } = change;
         let position = Position { main: kv.mod_revision, sub: *sub_revision };
         let refused = |found: &str| {
-            let (Position { main, sub }, key) = (position, kv.key.escape_ascii());
+            let Position { main, sub } = position;
+            let key = kv.key.escape_ascii();
             refused(format!("the change of \"{key}\" at revision {main}, sub revision {sub}, {found}"))
         };
-        check_revision(position.main, 2)?;
+        check_revision(position.main, FIRST_CHANGE)?;
         check_key(&kv.key).map_err(|error| refused(&format!("cannot be taken over: {error}")))?;
         if last.is_some_and(|last| last >= position) {
             return Err(refused("is not after the one before it"));
         }
-        let previous = self.overlay.newest(&kv.key, true)?;
-        let previous =
-            previous.map(|value| Version::decode_current(value.clone()).map(|version| (version, value)));
-        let previous = previous.transpose().map_err(damaged(Space::Current))?;
+
+        let previous = match self.overlay.newest(&kv.key, true)? {
+            Some(value) => {
+                let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
+                Some((version, value))
+            }
+            None => None,
+        };
         let number = previous.as_ref().map_or(0, |(version, _)| version.version);
         let is_next = if *deleted { number > 0 } else { kv.version == number + 1 };
         // Compaction may have removed the version before.
-        if !is_next && (position.main > self.state.compacted || !*deleted && kv.version < 1) {
+        let may_skip = position.main <= self.state.compacted && (*deleted || kv.version >= 1);
+        if !is_next && !may_skip {
             return Err(refused("does not follow the key's version before it"));
         }
+
         if let Some((previous, _)) = &previous
             && previous.lease != 0
         {
             self.overlay.remove(Space::LeaseKey, attachment_key(previous.lease, &kv.key));
         }
+
         let replaced = previous.as_ref().map(|(version, _)| version.clone());
         // The key may be a slice of a large buffer. A copy lets that be freed.
         let kv = &KeyValue { key: Bytes::copy_from_slice(&kv.key), ..kv.clone() };
@@ -306,7 +319,8 @@ impl<T: Reader> ChangeWriter<'_, T> {
     /// Takes over a change before the compacted revision, of which only the result counts.
     fn keep(&mut self, kv: &KeyValue, position: Position, deleted: bool) {
         if deleted {
-            return self.overlay.remove(Space::Current, kv.key.clone());
+            self.overlay.remove(Space::Current, kv.key.clone());
+            return;
         }
         self.attach(kv);
         self.overlay.put(Space::Current, kv.key.clone(), version_of(kv, position).encode_current());
@@ -322,6 +336,7 @@ impl<T: Reader> ChangeWriter<'_, T> {
             }
             _ => Some(COMPACTED_VERSION),
         };
+
         let version = version_of(kv, position);
         if let Some(pointer) = pointer
             && (deleted || version.leaves_milestone())
@@ -336,8 +351,10 @@ impl<T: Reader> ChangeWriter<'_, T> {
             pointer => {
                 self.attach(kv);
                 let put = LoggedChange::encode_put(&mut self.overlay.arena, pointer, &kv.key, &version);
-                self.overlay.put(Space::Current, put.current.0, put.current.1);
-                put.logged.1
+                let (current_key, current) = put.current;
+                self.overlay.put(Space::Current, current_key, current);
+                let (_, logged) = put.logged;
+                logged
             }
         };
         self.overlay.put(Space::Log, position.key(), change);

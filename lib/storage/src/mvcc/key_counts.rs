@@ -39,10 +39,30 @@ use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, succe
 const BLOCK_KEYS_MAX: usize = 1_024;
 /// The first byte of each entry's key, before the fence: the engine refuses empty keys.
 const FENCE_PREFIX: u8 = 0;
+/// A block with less than this fraction of the most keys is merged into the one before it.
+const SMALL_FRACTION: usize = 8;
+
+/// A key that an operation has created or deleted.
+#[derive(Clone, Debug)]
+pub(super) struct CountChange {
+    pub key: Bytes,
+    pub is_created: bool,
+}
+
+impl CountChange {
+    pub fn created(key: Bytes) -> Self {
+        Self { key, is_created: true }
+    }
+
+    pub fn deleted(key: Bytes) -> Self {
+        Self { key, is_created: false }
+    }
+}
 
 /// The number of keys in each block, by fence, as of the last operation.
 #[derive(Clone, Debug)]
 pub(super) struct KeyCounts {
+    /// Never empty: the first fence is the empty key.
     blocks: BTreeMap<Bytes, u32>,
     block_keys_max: usize,
 }
@@ -58,7 +78,7 @@ impl KeyCounts {
         let mut counts = Self { blocks: BTreeMap::new(), block_keys_max };
         for entry in overlay.scan(Space::Count, Span::ALL, Direction::Forward) {
             let (key, value) = entry?;
-            counts.blocks.insert(key.slice(1..), decode(&value)?);
+            counts.blocks.insert(fence_of(&key), decode(&value)?);
         }
         match counts.blocks.first_key_value() {
             None => counts.split(overlay, &Bytes::new())?,
@@ -70,34 +90,36 @@ impl KeyCounts {
         Ok(counts)
     }
 
-    /// Applies the changes of an operation: keys that were created (true) or deleted (false), in
-    /// order.
+    /// Applies the changes of an operation, which are in its order.
     pub fn update<K: Reader>(
         &mut self,
         overlay: &mut Overlay<K>,
-        changes: &[(Bytes, bool)],
+        changes: &[CountChange],
     ) -> Result<(), StoreError> {
         let mut touched = BTreeSet::new();
-        for (key, is_there) in changes {
+        for CountChange { key, is_created } in changes {
             let block = self.blocks.range_mut::<Bytes, _>(..=key).next_back();
             let (fence, count) = block.expect("the first fence is below all keys");
-            *count = if *is_there { *count + 1 } else { count.saturating_sub(1) };
+            *count = if *is_created { *count + 1 } else { count.saturating_sub(1) };
             if !touched.contains(fence) {
                 touched.insert(fence.clone());
             }
         }
+
         for fence in touched {
             let Some(count) = self.blocks.get(&fence).copied() else { continue };
-            match count as usize {
-                count if count > self.block_keys_max => match self.split(overlay, &fence) {
+            if count as usize > self.block_keys_max {
+                match self.split(overlay, &fence) {
                     // A block that is too large is only slow, and its next change tries again.
                     Err(error) if error.is_damage() => {
-                        overlay.put(Space::Count, block_key(&fence), encode(count as u32));
+                        overlay.put(Space::Count, block_key(&fence), encode(count))
                     }
                     split => split?,
-                },
-                count if count < self.block_keys_max / 8 => self.merge(overlay, &fence),
-                _ => overlay.put(Space::Count, block_key(&fence), encode(count)),
+                }
+            } else if self.is_small(count) {
+                self.merge(overlay, &fence);
+            } else {
+                overlay.put(Space::Count, block_key(&fence), encode(count));
             }
         }
         Ok(())
@@ -125,12 +147,13 @@ impl KeyCounts {
     /// many there were.
     pub fn clear<K: Reader>(&mut self, overlay: &mut Overlay<K>, span: &Span) -> Result<u64, StoreError> {
         let mut emptied = 0;
-        let mut fences =
-            self.overlapping(span).map(|(fence, _)| fence.clone()).collect::<Vec<_>>().into_iter().peekable();
+        let fences = Vec::from_iter(self.overlapping(span).map(|(fence, _)| fence.clone()));
+        let mut fences = fences.into_iter().peekable();
         while let Some(fence) = fences.next() {
             let Some(count) = self.blocks.get_mut(&fence) else { continue };
             let is_last = fences.peek().is_none();
-            let gone = if fence >= span.start && (!is_last || span.end.is_none()) {
+            let is_within = fence >= span.start && (!is_last || span.end.is_none());
+            let gone = if is_within {
                 *count
             } else {
                 let end = fences.peek().cloned().or_else(|| span.end.clone());
@@ -145,16 +168,19 @@ impl KeyCounts {
 
     /// Merges the small blocks that begin in a span.
     pub fn merge_small<K>(&mut self, overlay: &mut Overlay<K>, span: &Span) {
-        let small = |count: u32| (count as usize) < self.block_keys_max / 8;
         let begins_within = |fence: &Bytes| !fence.is_empty() && span.contains(fence);
         let fences: Vec<Bytes> = self
             .overlapping(span)
-            .filter(|(fence, count)| small(**count) && begins_within(fence))
+            .filter(|(fence, count)| self.is_small(**count) && begins_within(fence))
             .map(|(fence, _)| fence.clone())
             .collect();
         for fence in fences {
             self.merge(overlay, &fence);
         }
+    }
+
+    fn is_small(&self, count: u32) -> bool {
+        (count as usize) < self.block_keys_max / SMALL_FRACTION
     }
 
     /// The blocks that may have keys in a span.
@@ -179,6 +205,7 @@ impl KeyCounts {
                 _ => blocks.push((Bytes::copy_from_slice(&key), 1)),
             }
         }
+
         for (fence, count) in blocks {
             overlay.put(Space::Count, block_key(&fence), encode(count));
             self.blocks.insert(fence, count);
@@ -212,14 +239,15 @@ pub(super) fn count<R: Reader>(reader: &R, span: &Span) -> Result<u64, StoreErro
         // A store whose blocks are not flushed yet.
         return Ok(walk(reader, span.clone())?);
     };
+
     let blocks = Span { start: first, end: span.end.as_ref().map(|end| block_key(end)) };
     let mut blocks = reader.scan(Space::Count, blocks, Direction::Forward).peekable();
     let mut total = 0;
     while let Some(block) = blocks.next() {
         let (fence, value) = block?;
-        let fence = fence.slice(1..);
+        let fence = fence_of(&fence);
         let next = match blocks.peek() {
-            Some(Ok((next, _))) => Some(next.slice(1..)),
+            Some(Ok((next, _))) => Some(fence_of(next)),
             _ => None,
         };
         // The last block of a span with an end may extend beyond it.
@@ -253,6 +281,12 @@ fn block_key(fence: &[u8]) -> Bytes {
     key.extend_from_slice(fence);
     key.into()
 }
+
+/// The reverse of [`block_key`].
+fn fence_of(block_key: &Bytes) -> Bytes {
+    block_key.slice(size_of_val(&FENCE_PREFIX)..)
+}
+
 fn encode(count: u32) -> Bytes {
     Bytes::copy_from_slice(&count.to_le_bytes())
 }
@@ -293,7 +327,7 @@ mod tests {
                     let key = key(number);
                     let changed = if is_there { model.insert(key.clone()) } else { model.remove(&key) };
                     if changed {
-                        changes.push((key.clone(), is_there));
+                        changes.push(CountChange { key: key.clone(), is_created: is_there });
                         if is_there {overlay.put(Space::Current, key, Bytes::new())} else {overlay.remove(Space::Current, key)}
                     }
                 }

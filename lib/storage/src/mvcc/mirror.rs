@@ -8,6 +8,7 @@ use super::{
     KeyChange, LeaseId, Revision, Store, StoreError,
     accounting::{LEASE_BYTES, deletion_bytes, version_bytes},
     import::ChangeWriter,
+    key_counts::CountChange,
     record::{Lease, damaged, lease_key, meta_key, split_lease_key},
 };
 use crate::kv::{Kv, Space, Span};
@@ -21,35 +22,48 @@ impl<K: Kv> Store<K> {
         for (key, value) in self.overlay.resident_entries(Space::Meta, Span::prefix(meta_key(b"")))? {
             importer.set_meta(&key[1..], value);
         }
-        self.install(importer.finish(compacted, self.state.applied_index)?).map(drop)
+        let installer = importer.finish(compacted, self.state.applied_index)?;
+        self.install(installer)?;
+        Ok(())
     }
 
     /// Adds the next changes of the base. After an error it has added none of them.
     pub fn add_base(&mut self, changes: &[KeyChange]) -> Result<(), StoreError> {
-        let (state, mut created_or_deleted) = (self.state, Vec::new());
+        let mut created_or_deleted = Vec::new();
         self.overlay.begin(true);
-        let added = changes.iter().try_for_each(|change @ KeyChange { kv, deleted, .. }| {
-            if kv.mod_revision > state.compacted {
-                return Err(StoreError::FutureRevision {
-                    requested: kv.mod_revision,
-                    current: state.compacted,
-                });
+        for change in changes {
+            if let Err(error) = self.add_to_base(change, &mut created_or_deleted) {
+                self.overlay.rollback();
+                return Err(error);
             }
-            let mut writer = ChangeWriter { overlay: &mut self.overlay, state, has_lease: kv.lease != 0 };
-            let replaced = writer.add(change, None)?;
-            if replaced.is_some() == *deleted {
-                created_or_deleted.push((kv.key.clone(), !deleted));
-            }
-            if let Some(dropped) = replaced.filter(|it| it.position.main < state.compacted) {
-                self.overlay.account(&kv.key, -version_bytes(&kv.key, &dropped));
-            }
-            if !deleted || kv.mod_revision == state.compacted {
-                self.overlay.account(&kv.key, deletion_bytes(&kv.key) + kv.value.len() as i64);
-            }
-            Ok(())
-        });
-        added.inspect_err(|_| self.overlay.rollback())?;
+        }
         self.counts.update(&mut self.overlay, &created_or_deleted)
+    }
+
+    fn add_to_base(
+        &mut self,
+        change: &KeyChange,
+        created_or_deleted: &mut Vec<CountChange>,
+    ) -> Result<(), StoreError> {
+        let KeyChange { kv, deleted, .. } = change;
+        let state = self.state;
+        if kv.mod_revision > state.compacted {
+            return Err(StoreError::FutureRevision { requested: kv.mod_revision, current: state.compacted });
+        }
+
+        let mut writer = ChangeWriter { overlay: &mut self.overlay, state, has_lease: kv.lease != 0 };
+        let replaced = writer.add(change, None)?;
+        if replaced.is_some() == *deleted {
+            created_or_deleted.push(CountChange { key: kv.key.clone(), is_created: !deleted });
+        }
+
+        if let Some(dropped) = replaced.filter(|version| version.position.main < state.compacted) {
+            self.overlay.account(&kv.key, -version_bytes(&kv.key, &dropped));
+        }
+        if !deleted || kv.mod_revision == state.compacted {
+            self.overlay.account(&kv.key, deletion_bytes(&kv.key) + kv.value.len() as i64);
+        }
+        Ok(())
     }
 
     /// Sets or removes a lease, and leaves its keys as they are.
@@ -58,7 +72,10 @@ impl<K: Kv> Store<K> {
             self.overlay.remove(Space::Lease, lease_key(id));
             self.overlay.sum_bytes -= LEASE_BYTES;
         }
-        ttl_seconds.filter(|_| id != 0).map_or(Ok(()), |ttl_seconds| self.grant(id, ttl_seconds))
+        match ttl_seconds {
+            Some(ttl_seconds) if id != 0 => self.grant(id, ttl_seconds),
+            _ => Ok(()),
+        }
     }
 
     /// Each lease with its seconds to live and whether it has a checkpoint, also before a flush.

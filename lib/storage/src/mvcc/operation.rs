@@ -21,6 +21,30 @@ const VERSION: u8 = 1;
 /// enough for memory.
 pub const TXN_LIST_ITEMS_MAX: usize = 65_536;
 
+/// The room that is reserved for an encoded put beside its key and value.
+const PUT_OVERHEAD_BYTES: usize = 24;
+
+// The tags of an `Operation`.
+const OPERATION_PUT: u8 = 0;
+const OPERATION_DELETE: u8 = 1;
+const OPERATION_TXN: u8 = 2;
+const OPERATION_COMPACT: u8 = 3;
+const OPERATION_LEASE_GRANT: u8 = 4;
+const OPERATION_LEASE_REVOKE: u8 = 5;
+
+// The tags of a `RequestOp`.
+const REQUEST_RANGE: u8 = 0;
+const REQUEST_PUT: u8 = 1;
+const REQUEST_DELETE: u8 = 2;
+const REQUEST_TXN: u8 = 3;
+
+// The tags of a `CompareTarget`.
+const TARGET_VERSION: u8 = 0;
+const TARGET_CREATE: u8 = 1;
+const TARGET_MOD: u8 = 2;
+const TARGET_VALUE: u8 = 3;
+const TARGET_LEASE: u8 = 4;
+
 // The tag of each of these values is its index.
 const SORT_ORDERS: [SortOrder; 3] = [SortOrder::None, SortOrder::Ascend, SortOrder::Descend];
 const SORT_TARGETS: [SortTarget; 5] =
@@ -29,7 +53,7 @@ const COMPARE_RESULTS: [CompareResult; 4] =
     [CompareResult::Equal, CompareResult::Greater, CompareResult::Less, CompareResult::NotEqual];
 
 impl Operation {
-    /// Its binary form.
+    /// Its binary form, which [`Operation::decode`] reads.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         self.encode_into(&mut out);
@@ -41,29 +65,29 @@ impl Operation {
         out.push(VERSION);
         match self {
             Self::Put(put) => {
-                out.reserve(put.key.len() + put.value.len() + 24);
-                out.push(0);
+                out.reserve(put.key.len() + put.value.len() + PUT_OVERHEAD_BYTES);
+                out.push(OPERATION_PUT);
                 encode_put(out, put);
             }
             Self::Delete(delete) => {
-                out.push(1);
+                out.push(OPERATION_DELETE);
                 encode_delete(out, delete);
             }
             Self::Txn(txn) => {
-                out.push(2);
+                out.push(OPERATION_TXN);
                 encode_txn(out, txn);
             }
             Self::Compact { revision } => {
-                out.push(3);
+                out.push(OPERATION_COMPACT);
                 put_signed(out, *revision);
             }
             Self::LeaseGrant { id, ttl_seconds } => {
-                out.push(4);
+                out.push(OPERATION_LEASE_GRANT);
                 put_signed(out, *id);
                 put_signed(out, *ttl_seconds);
             }
             Self::LeaseRevoke { id } => {
-                out.push(5);
+                out.push(OPERATION_LEASE_REVOKE);
                 put_signed(out, *id);
             }
         }
@@ -71,7 +95,7 @@ impl Operation {
 
     /// Whether these bytes begin like the binary form of a put.
     pub fn is_encoded_put(bytes: &[u8]) -> bool {
-        bytes.starts_with(&[VERSION, 0])
+        bytes.starts_with(&[VERSION, OPERATION_PUT])
     }
 
     /// Decodes the binary form. Keys and values are slices of `bytes`.
@@ -80,15 +104,15 @@ impl Operation {
         let mut decoder = Decoder::new(bytes);
         decoder.format(WHAT, VERSION)?;
         let operation = match decoder.byte(WHAT)? {
-            0 => Self::Put(decode_put(&mut decoder)?),
-            1 => Self::Delete(decode_delete(&mut decoder)?),
-            2 => Self::Txn(decode_txn(&mut decoder, TXN_NESTING_MAX)?),
-            3 => Self::Compact { revision: decoder.signed("revision")? },
-            4 => {
+            OPERATION_PUT => Self::Put(decode_put(&mut decoder)?),
+            OPERATION_DELETE => Self::Delete(decode_delete(&mut decoder)?),
+            OPERATION_TXN => Self::Txn(decode_txn(&mut decoder, TXN_NESTING_MAX)?),
+            OPERATION_COMPACT => Self::Compact { revision: decoder.signed("revision")? },
+            OPERATION_LEASE_GRANT => {
                 let id = decoder.signed("lease")?;
                 Self::LeaseGrant { id, ttl_seconds: decoder.signed("time to live")? }
             }
-            5 => Self::LeaseRevoke { id: decoder.signed("lease")? },
+            OPERATION_LEASE_REVOKE => Self::LeaseRevoke { id: decoder.signed("lease")? },
             tag => return Err(DecodeError::UnknownTag { what: WHAT, tag }),
         };
         decoder.finish()?;
@@ -168,10 +192,14 @@ fn decode_range(decoder: &mut Decoder) -> Result<RangeRequest, DecodeError> {
 
 fn encode_txn(out: &mut Vec<u8>, txn: &TxnRequest) {
     put_varint(out, txn.compare.len() as u64);
-    txn.compare.iter().for_each(|compare| encode_compare(out, compare));
+    for compare in &txn.compare {
+        encode_compare(out, compare);
+    }
     for branch in [&txn.success, &txn.failure] {
         put_varint(out, branch.len() as u64);
-        branch.iter().for_each(|operation| encode_request_op(out, operation));
+        for operation in branch {
+            encode_request_op(out, operation);
+        }
     }
 }
 
@@ -204,13 +232,14 @@ fn encode_compare(out: &mut Vec<u8>, compare: &Compare) {
     encode_range_of_keys(out, &compare.range);
     out.push(tag_of(&COMPARE_RESULTS, &compare.result));
     let (tag, number) = match &compare.target {
-        CompareTarget::Version(number) => (0, *number),
-        CompareTarget::Create(number) => (1, *number),
-        CompareTarget::Mod(number) => (2, *number),
-        CompareTarget::Lease(number) => (4, *number),
+        CompareTarget::Version(number) => (TARGET_VERSION, *number),
+        CompareTarget::Create(number) => (TARGET_CREATE, *number),
+        CompareTarget::Mod(number) => (TARGET_MOD, *number),
+        CompareTarget::Lease(number) => (TARGET_LEASE, *number),
         CompareTarget::Value(value) => {
-            out.push(3);
-            return put_bytes(out, value);
+            out.push(TARGET_VALUE);
+            put_bytes(out, value);
+            return;
         }
     };
     out.push(tag);
@@ -222,11 +251,11 @@ fn decode_compare(decoder: &mut Decoder) -> Result<Compare, DecodeError> {
     let result = decode_tag(decoder, &COMPARE_RESULTS, "result of a compare")?;
     const WHAT: &str = "target of a compare";
     let target = match decoder.byte(WHAT)? {
-        0 => CompareTarget::Version(decoder.signed(WHAT)?),
-        1 => CompareTarget::Create(decoder.signed(WHAT)?),
-        2 => CompareTarget::Mod(decoder.signed(WHAT)?),
-        3 => CompareTarget::Value(decoder.bytes(WHAT)?),
-        4 => CompareTarget::Lease(decoder.signed(WHAT)?),
+        TARGET_VERSION => CompareTarget::Version(decoder.signed(WHAT)?),
+        TARGET_CREATE => CompareTarget::Create(decoder.signed(WHAT)?),
+        TARGET_MOD => CompareTarget::Mod(decoder.signed(WHAT)?),
+        TARGET_VALUE => CompareTarget::Value(decoder.bytes(WHAT)?),
+        TARGET_LEASE => CompareTarget::Lease(decoder.signed(WHAT)?),
         tag => return Err(DecodeError::UnknownTag { what: WHAT, tag }),
     };
     Ok(Compare { range, result, target })
@@ -235,19 +264,19 @@ fn decode_compare(decoder: &mut Decoder) -> Result<Compare, DecodeError> {
 fn encode_request_op(out: &mut Vec<u8>, operation: &RequestOp) {
     match operation {
         RequestOp::Range(request) => {
-            out.push(0);
+            out.push(REQUEST_RANGE);
             encode_range(out, request);
         }
         RequestOp::Put(request) => {
-            out.push(1);
+            out.push(REQUEST_PUT);
             encode_put(out, request);
         }
         RequestOp::Delete(request) => {
-            out.push(2);
+            out.push(REQUEST_DELETE);
             encode_delete(out, request);
         }
         RequestOp::Txn(request) => {
-            out.push(3);
+            out.push(REQUEST_TXN);
             encode_txn(out, request);
         }
     }
@@ -255,10 +284,10 @@ fn encode_request_op(out: &mut Vec<u8>, operation: &RequestOp) {
 
 fn decode_request_op(decoder: &mut Decoder, nesting_left: usize) -> Result<RequestOp, DecodeError> {
     match decoder.byte("operation of a transaction")? {
-        0 => decode_range(decoder).map(RequestOp::Range),
-        1 => decode_put(decoder).map(RequestOp::Put),
-        2 => decode_delete(decoder).map(RequestOp::Delete),
-        3 => decode_txn(decoder, nesting_left).map(RequestOp::Txn),
+        REQUEST_RANGE => decode_range(decoder).map(RequestOp::Range),
+        REQUEST_PUT => decode_put(decoder).map(RequestOp::Put),
+        REQUEST_DELETE => decode_delete(decoder).map(RequestOp::Delete),
+        REQUEST_TXN => decode_txn(decoder, nesting_left).map(RequestOp::Txn),
         tag => Err(DecodeError::UnknownTag { what: "operation of a transaction", tag }),
     }
 }
@@ -272,6 +301,7 @@ fn decode_tag<T: Copy>(decoder: &mut Decoder, values: &[T], what: &'static str) 
     values.get(usize::from(tag)).copied().ok_or(DecodeError::UnknownTag { what, tag })
 }
 
+/// One bit for each flag, the first in the lowest.
 fn flags<const N: usize>(flags: [bool; N]) -> u8 {
     flags.iter().enumerate().map(|(bit, set)| u8::from(*set) << bit).sum()
 }
@@ -281,7 +311,7 @@ fn split_flags<const N: usize>(decoder: &mut Decoder, what: &'static str) -> Res
     if u32::from(byte) >= 1 << N {
         return Err(DecodeError::UnknownTag { what, tag: byte });
     }
-    Ok(std::array::from_fn(|bit| byte & 1 << bit != 0))
+    Ok(std::array::from_fn(|bit| byte & (1 << bit) != 0))
 }
 
 #[cfg(test)]

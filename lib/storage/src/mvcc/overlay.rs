@@ -18,7 +18,7 @@ use super::{
     gaps::Gaps,
     range_tombstones::{LiveReader, RangeTombstones},
     recent_events::RecentEvents,
-    record::{Position, Version, damaged},
+    record::{EncodedPut, Position, Version, damaged},
     superseded_sizes::SupersededSizes,
     version_cache::{CAPACITY, VersionCache},
 };
@@ -28,6 +28,7 @@ use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, 
 /// The sizes of superseded versions may take this fraction of the bytes for caches.
 const SIZES_FRACTION: usize = 16;
 
+/// The new value of each changed key of a space; `None` if the key is removed.
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
 
 /// The gaps that reads pass as if nothing were missing.
@@ -42,6 +43,7 @@ pub(super) enum Ignored {
 #[derive(Clone, Debug)]
 pub(super) struct Overlay<K> {
     pub engine: K,
+    /// Indexed by the number of the space.
     changes: [Changes; Space::COUNT],
     pub cache: VersionCache,
     pub superseded: SupersededSizes,
@@ -66,13 +68,22 @@ pub(super) struct Overlay<K> {
     pub keeps_compacted: bool,
     /// The size that a quota counts, with these changes (`quota.rs`).
     pub sum_bytes: i64,
-    /// The same for the spans that the owner has named (`sizes.rs`).
+    /// That size for each of the spans that the owner has named (`sizes.rs`).
     pub spans: SpanSums,
     /// The whole size at `begin`.
     sum_bytes_before: i64,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
-    undo: Option<Vec<(Space, Bytes, Option<Option<Bytes>>)>>,
+    undo: Option<Vec<Undo>>,
+}
+
+/// What one change has replaced.
+#[derive(Clone, Debug)]
+struct Undo {
+    space: Space,
+    key: Bytes,
+    /// The key's entry in [`Changes`]; `None` if it had not been changed since the last batch.
+    before: Option<Option<Bytes>>,
 }
 
 /// Empty caches for so many bytes together.
@@ -111,10 +122,13 @@ impl<K> Overlay<K> {
 
     /// Begins an operation. Only one that may fail after its first change keeps an undo log.
     pub fn begin(&mut self, may_roll_back: bool) {
-        (self.undo, self.fetched) = (may_roll_back.then(Vec::new), None);
+        self.undo = may_roll_back.then(Vec::new);
+        self.fetched = None;
         self.sum_bytes_before = self.sum_bytes;
         self.spans.begin();
-        self.superseding.drain(..).for_each(|(put, bytes)| self.superseded.push(put, bytes));
+        for (put, bytes) in self.superseding.drain(..) {
+            self.superseded.push(put, bytes);
+        }
         if !self.gaps.is_empty() || self.tolerance > Tolerance::Strict {
             self.forget_history();
         }
@@ -142,7 +156,7 @@ impl<K> Overlay<K> {
         let Some(undo) = self.undo.take() else { return };
         self.sum_bytes = self.sum_bytes_before;
         self.spans.rollback();
-        for (space, key, before) in undo.into_iter().rev() {
+        for Undo { space, key, before } in undo.into_iter().rev() {
             let changes = &mut self.changes[space as usize];
             match before {
                 Some(before) => changes.insert(key, before),
@@ -166,20 +180,31 @@ impl<K> Overlay<K> {
         self.change(space, key, Some(value));
     }
 
+    /// Writes the newest version of a key, and the change that leads to it.
+    pub fn put_encoded(&mut self, put: EncodedPut) {
+        let (key, version) = put.current;
+        self.put(Space::Current, key, version);
+        let (log_key, change) = put.logged;
+        self.put(Space::Log, log_key, change);
+    }
+
     pub fn remove(&mut self, space: Space, key: Bytes) {
         self.change(space, key, None);
     }
 
     pub fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
-        if self.has_originals && space == Space::Current && value.is_none() && self.gaps.contains(space, &key)
-        {
+        let deletes_key = space == Space::Current && value.is_none();
+        if self.has_originals && deletes_key && self.gaps.contains(space, &key) {
             let (record, content) = Deletions::record_of_key(&key);
             self.put(Space::Meta, record, content);
         }
+
         let changes = &mut self.changes[space as usize];
-        match &mut self.undo {
-            None => drop(changes.insert(key, value)),
-            Some(undo) => undo.push((space, key.clone(), changes.insert(key, value))),
+        if let Some(undo) = &mut self.undo {
+            let before = changes.insert(key.clone(), value);
+            undo.push(Undo { space, key, before });
+        } else {
+            changes.insert(key, value);
         }
     }
 
@@ -195,16 +220,15 @@ impl<K> Overlay<K> {
     where
         K: Reader,
     {
-        let copy = |value: Bytes| Bytes::copy_from_slice(&value);
-        match self.known(Space::Current, key, with_value) {
-            Some(known) => Ok(known),
-            None if with_value => {
-                self.guard(Space::Current, key, self.engine.get(Space::Current, key)?.map(copy))
-            }
-            None => {
-                self.guard(Space::Current, key, self.engine.get_beginning(Space::Current, key)?.map(copy))
-            }
+        if let Some(known) = self.known(Space::Current, key, with_value) {
+            return Ok(known);
         }
+        let found = if with_value {
+            self.engine.get(Space::Current, key)?
+        } else {
+            self.engine.get_beginning(Space::Current, key)?
+        };
+        self.guard(Space::Current, key, found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// As [`Overlay::newest`] without the value, but the operation's next reads of the key search
@@ -220,6 +244,7 @@ impl<K> Overlay<K> {
         if let Some((_, head)) = self.fetched.as_ref().filter(|(fetched, _)| fetched == key) {
             return Ok(head.clone());
         }
+
         let copy = |head: Head| Head { bytes: Bytes::copy_from_slice(&head.bytes), ..head };
         let head = match self.cache.get(key, is_wanted) {
             None => self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?,
@@ -243,26 +268,29 @@ impl<K> Overlay<K> {
             Ok(found) => return Ok(found),
             Err(error) => error,
         };
+
         // With `Refusing`, a failure would refuse the operation.
         let needs_original = error.may_pass() && self.tolerance < Tolerance::Refusing;
         let error = StoreError::from(error);
         if !error.is_damage() || self.tolerance == Tolerance::Strict {
             return Err(error);
         }
+
         let Some(head) = self.newest(key, false)? else { return Err(error) };
         let position = Version::decode_position(&head).map_err(damaged(Space::Current))?;
-        if needs_original && position.main > self.kept_values.through && self.kept_values.waived_at.is_none()
-        {
+        let is_kept = position.main <= self.kept_values.through;
+        if needs_original && !is_kept && self.kept_values.waived_at.is_none() {
             self.kept_values.wanted = Some(position.main);
             return Err(error);
         }
+
         self.concessions.unread.insert(position);
         self.concessions.unread_keys.push(Bytes::copy_from_slice(key));
         self.concessions.unread_because = Some(error);
         Ok(Some(head))
     }
 
-    /// The same for an entry of which a scan has read the head.
+    /// As [`Overlay::superseded`], for an entry of which a scan has read the head.
     pub fn whole(&mut self, (key, head): (Bytes, Head)) -> Result<Entry, StoreError>
     where
         K: Reader,
@@ -274,7 +302,8 @@ impl<K> Overlay<K> {
     /// Takes over the gaps after the engine has lost blocks. The cache must lose their keys, too:
     /// an operation would change one of them, and the repair would then bring back the old version.
     pub fn set_gaps(&mut self, gaps: Gaps) {
-        (self.gaps, self.fetched) = (gaps, None);
+        self.gaps = gaps;
+        self.fetched = None;
         self.cache.clear();
         self.forget_history();
     }
@@ -338,33 +367,42 @@ impl<K> Overlay<K> {
 
     /// The entry, if it is known without reading the engine.
     fn known(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
-        let changed = self.changes[space as usize].get(key).cloned();
-        changed.or_else(|| match space {
-            Space::Current => match &self.fetched {
-                Some((fetched, head)) if fetched == key => match head {
-                    Some(head) if with_value && head.omitted_bytes > 0 => None,
-                    _ => Some(head.as_ref().map(|head| head.bytes.clone())),
-                },
-                _ => {
-                    let head = self.cache.get(key, with_value)?;
-                    (!with_value || head.omitted_bytes == 0).then_some(Some(head.bytes))
-                }
-            },
-            _ if RESIDENT.contains(&space) => self.resident.as_ref()?.get(space, key).ok(),
-            _ => None,
-        })
+        if let Some(changed) = self.changes[space as usize].get(key) {
+            return Some(changed.clone());
+        }
+        if space == Space::Current {
+            self.remembered_version(key, with_value)
+        } else if RESIDENT.contains(&space) {
+            self.resident.as_ref()?.get(space, key).ok()
+        } else {
+            None
+        }
+    }
+
+    /// The entry in `Current`, if the last fetch or the cache has as much of it as is needed.
+    fn remembered_version(&self, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
+        let suffices = |head: &Head| !with_value || head.omitted_bytes == 0;
+        match &self.fetched {
+            Some((fetched, None)) if fetched == key => Some(None),
+            Some((fetched, Some(head))) if fetched == key => suffices(head).then(|| Some(head.bytes.clone())),
+            _ => {
+                let head = self.cache.get(key, with_value)?;
+                suffices(&head).then_some(Some(head.bytes))
+            }
+        }
     }
 
     /// The entries of a resident space within a span, with the changes. This meets no damage.
     pub fn resident_entries(&self, space: Space, span: Span) -> Result<Vec<Entry>, KvError> {
-        let (resident, forward) = (self.resident.clone().unwrap_or_default(), Direction::Forward);
-        let changed = self.changed(space, &span, forward);
-        merged(resident.scan(space, span, forward), changed, forward).collect()
+        let resident = self.resident.clone().unwrap_or_default();
+        let changed = self.changed(space, &span, Direction::Forward);
+        merged(resident.scan(space, span, Direction::Forward), changed, Direction::Forward).collect()
     }
 
     /// Returns all changes and clears them.
     pub fn take_batch(&mut self) -> Batch {
-        (self.undo, self.fetched) = (None, None);
+        self.undo = None;
+        self.fetched = None;
         let mut batch = Batch::default();
         for space in Space::ALL {
             let changes = &mut self.changes[space as usize];
@@ -374,7 +412,9 @@ impl<K> Overlay<K> {
             for (key, value) in std::mem::take(changes) {
                 if space == Space::Current {
                     self.cache.update(&key, value.as_ref());
-                } else if let Some(resident) = self.resident.as_mut().filter(|_| RESIDENT.contains(&space)) {
+                } else if RESIDENT.contains(&space)
+                    && let Some(resident) = &mut self.resident
+                {
                     resident.set(space, key.clone(), value.clone());
                 }
                 batch.push(space, key, value);
@@ -383,8 +423,10 @@ impl<K> Overlay<K> {
         batch
     }
 
+    /// Drops the changes, and what was known of the engine's content.
     pub fn discard(&mut self) {
-        (self.undo, self.fetched) = (None, None);
+        self.undo = None;
+        self.fetched = None;
         self.changes = Default::default();
         self.tombstones = RangeTombstones::default();
         self.gaps = Gaps::default();
@@ -396,20 +438,24 @@ impl<K> Overlay<K> {
 
 impl<K: Reader> Reader for Overlay<K> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.known(space, key, true).map_or_else(|| self.guard(space, key, self.engine.get(space, key)?), Ok)
+        match self.known(space, key, true) {
+            Some(known) => Ok(known),
+            None => self.guard(space, key, self.engine.get(space, key)?),
+        }
     }
 
     fn get_beginning(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.known(space, key, false)
-            .map_or_else(|| self.guard(space, key, self.engine.get_beginning(space, key)?), Ok)
+        match self.known(space, key, false) {
+            Some(known) => Ok(known),
+            None => self.guard(space, key, self.engine.get_beginning(space, key)?),
+        }
     }
 
     fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
-        let known = self.known(space, key, true);
-        known.map_or_else(
-            || self.guard(space, key, self.engine.get_head(space, key)?),
-            |known| Ok(known.map(Head::from)),
-        )
+        match self.known(space, key, true) {
+            Some(known) => Ok(known.map(Head::from)),
+            None => self.guard(space, key, self.engine.get_head(space, key)?),
+        }
     }
 
     fn scan(

@@ -62,37 +62,47 @@ impl<K: Kv> Store<K> {
         let before = self.begin_operation(index, operation);
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
+
         // The previous values of a range or a lease may be many, and of keys that nobody watches.
-        let is_bounded =
-            || operation.all_keys(&mut |_| true) && !matches!(operation, Operation::LeaseRevoke { .. });
+        let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
+        let is_bounded = || operation.all_keys(&mut |_| true) && !is_revocation;
         let is_kept = self.overlay.recent.is_wanted(revision)
             && !self.is_damaged()
             && (events == Events::Collect || is_bounded());
-        let (requested, events) = (events, if is_kept { Events::Collect } else { events });
+        let requested = events;
+        let events = if is_kept { Events::Collect } else { events };
+
         let mut sub_revisions = Vec::new();
-        let is_skipped =
-            self.overlay.must_change_nothing() && !matches!(operation, Operation::LeaseRevoke { .. });
+        let is_skipped = self.overlay.must_change_nothing() && !is_revocation;
         applied.parts = match (operation, spans) {
             (Operation::LeaseRevoke { id }, _) => {
                 let is_held = |key: &[u8]| spans.iter().any(|span| span.contains(key));
-                let revoked = self.run_alone(events, &mut applied, |it| it.revoke(*id, is_held));
+                let revoked =
+                    self.run_alone(events, &mut applied, |execution| execution.revoke(*id, is_held));
                 revoked.map(|()| vec![Part::default(); spans.len()])
             }
             (_, []) => Ok(Vec::new()),
             _ if is_skipped => Err(skipped()),
-            (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => self
-                .run_alone(events, &mut applied, |it| it.put(put).map(drop))
-                .map(|()| vec![Part::default()]),
+            (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => {
+                let done = self.run_alone(events, &mut applied, |execution| execution.put(put));
+                done.map(|()| vec![Part::default()])
+            }
             _ => self.run_parts(operation, decision, spans, events, &mut applied, &mut sub_revisions),
         };
-        if let Some(error) = applied.parts.as_ref().err().filter(|error| error.is_fatal() && !is_skipped) {
+
+        if !is_skipped
+            && let Err(error) = &applied.parts
+            && error.is_fatal()
+        {
             self.take_back(before, error.clone())?;
-            (applied.events, applied.later) = Default::default();
+            applied.events = Vec::new();
+            applied.later = None;
         }
         self.state.revision = revision;
         if let Some(error) = self.settle_concessions(revision, &mut applied.events) {
             applied.parts = Err(error);
         }
+
         if is_kept && applied.later.is_none() {
             let sub_revisions = sub_revisions.into_iter().chain(std::iter::repeat(0));
             self.overlay.recent.add(revision, sub_revisions.zip(&applied.events));
@@ -105,21 +115,22 @@ impl<K: Kv> Store<K> {
         Ok(applied)
     }
 
-    /// Runs an operation that has one step and no results.
-    fn run_alone(
+    /// Runs an operation that has one step, and whose result is not needed.
+    fn run_alone<T>(
         &mut self,
         events: Events,
         applied: &mut AppliedParts,
-        run: impl FnOnce(&mut Execution<'_, K>) -> Result<(), StoreError>,
+        run: impl FnOnce(&mut Execution<'_, K>) -> Result<T, StoreError>,
     ) -> Result<(), StoreError> {
         let mut execution = Execution::new(&mut self.overlay, self.state, events == Events::Collect);
         execution.begin_step(0);
         run(&mut execution)?;
-        let (_, events, created_or_deleted) = execution.finish();
-        applied.events = events;
-        self.end_execution(&created_or_deleted)
+        let executed = execution.finish();
+        applied.events = executed.events;
+        self.end_execution(&executed.created_or_deleted)
     }
 
+    /// Runs the steps of an operation in each span. `sub_revisions` gets one for each event.
     fn run_parts(
         &mut self,
         operation: &Operation,
@@ -135,9 +146,14 @@ impl<K: Kv> Store<K> {
                 fetch_compared(&mut self.overlay, txn, events == Events::Collect);
             }
         }
-        let decision = decision.map_or_else(|| self.decide(operation), |given| Ok(given.clone()))?;
+
+        let decision = match decision {
+            Some(given) => given.clone(),
+            None => self.decide(operation)?,
+        };
         let steps = operation.steps(Some(&decision.path));
         self.check_steps(operation, &steps, &decision)?;
+
         let mut parts = vec![Part { path: decision.path, results: Vec::new() }; spans.len()];
         let mut spans: Vec<(&Span, &mut Part)> = spans.iter().zip(&mut parts).collect();
         if let Operation::Delete(delete) = operation {
@@ -152,6 +168,7 @@ impl<K: Kv> Store<K> {
                 }
             }
         }
+
         let mut execution = Execution::new(&mut self.overlay, self.state, events == Events::Collect);
         for (number, step) in (0..).zip(steps) {
             execution.begin_step(number);
@@ -160,9 +177,9 @@ impl<K: Kv> Store<K> {
             }
             sub_revisions.resize(execution.event_count(), number);
         }
-        let (_, events, created_or_deleted) = execution.finish();
-        self.end_execution(&created_or_deleted)?;
-        applied.events = events;
+        let executed = execution.finish();
+        self.end_execution(&executed.created_or_deleted)?;
+        applied.events = executed.events;
         Ok(parts)
     }
 
@@ -193,20 +210,23 @@ impl<K: Kv> Store<K> {
             let key = if decision.missing.contains(&put.key) { Err(StoreError::KeyNotFound) } else { Ok(()) };
             if matches!(operation, Operation::Put(_)) { lease.and(key)? } else { key.and(lease)? }
         }
-        steps.iter().try_for_each(|step| match step {
-            Step::Range(request) => Window::of(&self.state).resolve(request.revision).map(drop),
-            _ => Ok(()),
-        })?;
+
+        for step in steps {
+            if let Step::Range(request) = step {
+                Window::of(&self.state).resolve(request.revision)?;
+            }
+        }
+
         // A whole store notices only while it runs the steps that one has deleted a needed key.
-        let is_deleted = |(place, step): (usize, &Step)| {
-            let deletes = |key: &bytes::Bytes| {
-                steps[..place]
-                    .iter()
-                    .any(|it| matches!(it, Step::Delete(delete) if delete.range.contains(key)))
-            };
-            step.needed_key().is_some_and(deletes)
-        };
-        if steps.iter().enumerate().any(is_deleted) { Err(StoreError::KeyNotFound) } else { Ok(()) }
+        for (place, step) in steps.iter().enumerate() {
+            let Some(key) = step.needed_key() else { continue };
+            let deletes_key =
+                |earlier: &Step| matches!(earlier, Step::Delete(delete) if delete.range.contains(key));
+            if steps[..place].iter().any(deletes_key) {
+                return Err(StoreError::KeyNotFound);
+            }
+        }
+        Ok(())
     }
 }
 

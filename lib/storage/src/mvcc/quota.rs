@@ -45,6 +45,8 @@ use crate::kv::{Kv, Reader as _, Space};
 pub(super) const SIZE_KEY: Bytes = Bytes::from_static(&[4]);
 /// The entries that a store counts when it is opened, so that a small one is exact from the start.
 const FIRST_STEP_ENTRIES: usize = 4_096;
+/// The longest entry of the sum: the format, a varint and a checksum.
+const ENTRY_BYTES_MAX: usize = 1 + 10 + 8;
 
 impl<K: Kv> Store<K> {
     /// The size in bytes that a quota counts: the key, the value and 32 bytes for each version and
@@ -75,7 +77,10 @@ impl<K: Kv> Store<K> {
         let Some(recount) = &mut self.sizing.recount else { return Ok(Sweep::Done) };
         match recount.advance(entries_max, &mut |_, _| {}) {
             // Its snapshot keeps the damage, whatever is repaired.
-            Err(error) if error.is_damage() => return self.restart_count().and(Err(error)),
+            Err(error) if error.is_damage() => {
+                self.restart_count()?;
+                return Err(error);
+            }
             bytes => self.overlay.sum_bytes += bytes?,
         }
         if !recount.is_done() {
@@ -88,8 +93,9 @@ impl<K: Kv> Store<K> {
     /// Takes the sum from the engine, or begins to count. The overlay must have no changes of keys.
     pub(super) fn load_size(&mut self) -> Result<(), StoreError> {
         let checksum = xxh3_64(&self.state.encode_with(&self.overlay.tombstones));
-        let stored = self.overlay.get(Space::Meta, &SIZE_KEY)?.and_then(|value| decode(value).ok());
-        let stored = stored.filter(|(_, of_state)| *of_state == checksum).map(|(sum, _)| sum);
+        let stored =
+            self.overlay.get(Space::Meta, &SIZE_KEY)?.and_then(|value| StoredSize::decode(value).ok());
+        let stored = stored.filter(|size| size.state_checksum == checksum).map(|size| size.sum);
         let recount = stored.is_none().then(|| Recount::of(self.overlay.engine.snapshot(), self.state));
         self.overlay.sum_bytes = stored.map_or(0, u64::cast_signed);
         self.overlay.spans = SpanSums::default();
@@ -111,7 +117,8 @@ impl<K: Kv> Store<K> {
     /// Begins to count the engine's content. The overlay must have no changes of keys.
     pub(super) fn begin_count(&mut self) {
         let recount = Some(Recount::of(self.overlay.engine.snapshot(), self.state));
-        (self.overlay.sum_bytes, self.overlay.spans) = Default::default();
+        self.overlay.sum_bytes = 0;
+        self.overlay.spans = SpanSums::default();
         self.sizing = Sizing { recount, ..Sizing::default() };
     }
 
@@ -131,7 +138,8 @@ impl<K: Kv> Store<K> {
             return;
         }
         let sum = self.sum();
-        self.overlay.put(Space::Meta, SIZE_KEY, encode(sum, xxh3_64(state)));
+        let size = StoredSize { sum, state_checksum: xxh3_64(state) };
+        self.overlay.put(Space::Meta, SIZE_KEY, size.encode());
         self.sizing.stored = Some(sum);
     }
 
@@ -153,17 +161,28 @@ impl<K: Kv> Store<K> {
     }
 }
 
-fn encode(sum: u64, checksum: u64) -> Bytes {
-    let mut out = Vec::with_capacity(20);
-    out.push(FORMAT);
-    put_varint(&mut out, sum);
-    out.extend_from_slice(&checksum.to_le_bytes());
-    out.into()
+/// The entry of the sum in `Meta`.
+struct StoredSize {
+    sum: u64,
+    /// The sum is valid only beside the encoded state that has this checksum.
+    state_checksum: u64,
 }
 
-fn decode(bytes: Bytes) -> Result<(u64, u64), DecodeError> {
-    let mut decoder = Decoder::new(bytes);
-    decoder.format("size", FORMAT)?;
-    let found = (decoder.varint("size")?, u64::from_le_bytes(decoder.array("checksum of the state")?));
-    decoder.finish().map(|()| found)
+impl StoredSize {
+    fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(ENTRY_BYTES_MAX);
+        out.push(FORMAT);
+        put_varint(&mut out, self.sum);
+        out.extend_from_slice(&self.state_checksum.to_le_bytes());
+        out.into()
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
+        let mut decoder = Decoder::new(bytes);
+        decoder.format("size", FORMAT)?;
+        let sum = decoder.varint("size")?;
+        let state_checksum = u64::from_le_bytes(decoder.array("checksum of the state")?);
+        decoder.finish()?;
+        Ok(Self { sum, state_checksum })
+    }
 }

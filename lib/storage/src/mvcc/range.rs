@@ -63,7 +63,8 @@ impl KeyRange {
 
     /// Whether no key can be in it.
     pub fn is_empty(&self) -> bool {
-        self.end.len() > usize::from(self.end == UNBOUNDED) && self.end <= self.key
+        let has_end = !self.is_single() && self.end != UNBOUNDED;
+        has_end && self.end <= self.key
     }
 
     /// Whether it is a single key.
@@ -71,7 +72,7 @@ impl KeyRange {
         self.end.is_empty()
     }
 
-    /// The same keys as a span.
+    /// Its keys as a half-open span, in which no end has a special meaning.
     pub fn span(&self) -> Span {
         let end = match &self.end[..] {
             [] => Some(successor(&self.key)),
@@ -97,9 +98,8 @@ impl From<Span> for KeyRange {
         let key = if span.start.is_empty() { UNBOUNDED } else { span.start };
         match span.end {
             None => KeyRange { key, end: UNBOUNDED },
-            Some(end) if end <= key => {
-                KeyRange { key: Bytes::from_static(&[1]), end: Bytes::from_static(&[1]) }
-            }
+            Some(end) if end <= key => NO_KEYS,
+            // The span ends with the successor of its start.
             Some(end) if end.split_last() == Some((&0, &key)) => KeyRange::key(key),
             Some(end) => KeyRange { key, end },
         }
@@ -144,6 +144,8 @@ impl RangeRequest {
 
 /// The lowest key, which as the end of a range means that it has no end.
 const UNBOUNDED: Bytes = Bytes::from_static(&[0]);
+/// A range that ends where it begins.
+const NO_KEYS: KeyRange = KeyRange { key: Bytes::from_static(&[1]), end: Bytes::from_static(&[1]) };
 
 /// Answers a range request.
 pub(super) fn range<R: Reader>(
@@ -175,6 +177,7 @@ fn answer<R: Reader>(
     if span.is_empty() {
         return Ok(RangeResponse::default());
     }
+
     if request.range.is_single() {
         let key = &request.range.key;
         let version = if revision < window.newest {
@@ -188,10 +191,12 @@ fn answer<R: Reader>(
         }
         return collect(found.into_iter(), request, false, |_| Ok(0));
     }
+
     if request.count_only {
         let count = count_at(reader, window, &span, revision)? as i64;
         return Ok(RangeResponse { count, ..RangeResponse::default() });
     }
+
     let backward = request.is_backward();
     let direction = if backward { Direction::Backward } else { Direction::Forward };
     let count_beyond = |key: &[u8]| {
@@ -201,6 +206,7 @@ fn answer<R: Reader>(
         };
         count_at(reader, window, &rest, revision)
     };
+
     if revision < window.newest {
         let entries = versions_at(reader, &span, revision, direction);
         return collect(entries.map(|found| found.map(Candidate::Decoded)), request, backward, count_beyond);
@@ -252,6 +258,7 @@ fn collect(
     // those beyond the limit from time to time.
     let kept_max = limit.saturating_add(1);
     let pruned_at = kept_max.saturating_mul(2).saturating_add(SORT_SLACK);
+
     let mut kvs = Vec::new();
     let mut count = 0;
     for entry in entries {
@@ -277,13 +284,16 @@ fn collect(
             kvs.truncate(kept_max);
         }
     }
+
     if !in_order || (!by_key && request.sort_order == SortOrder::None) {
         sort(&mut kvs, request);
     }
     let more = kvs.len() > limit;
     kvs.truncate(limit);
     if request.keys_only {
-        kvs.iter_mut().for_each(|found| found.value = Bytes::new());
+        for found in &mut kvs {
+            found.value = Bytes::new();
+        }
     }
     Ok(RangeResponse { kvs, more, count })
 }
@@ -292,14 +302,13 @@ fn collect(
 const SORT_SLACK: usize = 64;
 
 pub(super) fn has_filters(request: &RangeRequest) -> bool {
-    [
+    let bounds = [
         request.min_mod_revision,
         request.max_mod_revision,
         request.min_create_revision,
         request.max_create_revision,
-    ]
-    .iter()
-    .any(|bound| *bound != 0)
+    ];
+    bounds.iter().any(|bound| *bound != 0)
 }
 
 fn matches_filters(request: &RangeRequest, found: &KeyValue) -> bool {

@@ -34,10 +34,15 @@ pub(super) fn count_at<R: Reader>(
     span: &Span,
     revision: Revision,
 ) -> Result<u64, StoreError> {
-    window.gaps.map_or(Ok(()), |gaps| gaps.check(Space::Current, span))?;
-    let Some(cache) = window.count_cache.filter(|_| revision < window.newest) else {
-        return count_uncached(reader, window, span, revision);
+    if let Some(gaps) = window.gaps {
+        gaps.check(Space::Current, span)?;
+    }
+    // Only the counts at old revisions never change.
+    let cache = match window.count_cache {
+        Some(cache) if revision < window.newest => cache,
+        _ => return count_uncached(reader, window, span, revision),
     };
+
     let count = match cache.nearest(revision, span) {
         None => count_uncached(reader, window, span, revision)?,
         Some((start, from_start)) => {
@@ -59,11 +64,10 @@ fn count_uncached<R: Reader>(
         return Ok(0);
     }
     if revision == window.newest {
-        return if window.counts_are_current {
-            key_counts::count(reader, span)
-        } else {
-            Ok(reader.count(Space::Current, span.clone())?)
-        };
+        if window.counts_are_current {
+            return key_counts::count(reader, span);
+        }
+        return Ok(reader.count(Space::Current, span.clone())?);
     }
     // The log lacks the deletions of a range tombstone until they are expanded.
     if window.counts_are_current && reader.tombstones.first_overlapping(span, revision + 1).is_none() {
@@ -87,8 +91,10 @@ fn undo_changes<R: Reader>(
     if window.newest.abs_diff(revision) > newest {
         return Ok(None);
     }
+
     let since = LoggedChange::span(Position { main: revision + 1, sub: 0 }, window.newest + 1);
-    let (mut created, mut deleted) = (0, 0);
+    let mut created = 0;
+    let mut deleted = 0;
     for (entry, read) in reader.scan_heads(Space::Log, since, Direction::Forward).zip(1..) {
         if read > newest {
             return Ok(None);

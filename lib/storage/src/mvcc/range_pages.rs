@@ -55,8 +55,13 @@ impl RangeCursor {
         let left = request.limit_keys().saturating_sub(self.skipped);
         kvs.truncate(usize::try_from(left).unwrap_or(usize::MAX));
         let skipped = self.skipped + kvs.len() as u64;
-        let last = kvs.last().filter(|_| more && skipped < request.limit_keys());
-        RangePage { next: last.map(|last| RangeCursor { after: Some(last.key.clone()), skipped }), kvs }
+        let next = match kvs.last() {
+            Some(last) if more && skipped < request.limit_keys() => {
+                Some(RangeCursor { after: Some(last.key.clone()), skipped })
+            }
+            _ => None,
+        };
+        RangePage { kvs, next }
     }
 }
 
@@ -76,6 +81,7 @@ impl RangeRequest {
         ascends && !has_filters(self) && !self.range.is_single()
     }
 
+    /// The most keys in the answer. A limit of 0 or less is none.
     fn limit_keys(&self) -> u64 {
         u64::try_from(self.limit).ok().filter(|limit| *limit > 0).unwrap_or(u64::MAX)
     }
@@ -110,6 +116,7 @@ impl<S: Reader> View<S> {
         if span.is_empty() || request.count_only {
             return Ok(RangePage { kvs: Vec::new(), next: None });
         }
+
         let old = (revision < window.newest).then_some(revision);
         let page = if request.needs_values() {
             read_page(&self.live(), span, old, request, cursor, bytes_max)
@@ -144,6 +151,7 @@ fn newest<R: Reader>(
 ) -> impl Iterator<Item = Result<(Bytes, Version), StoreError>> {
     // Clients often request the first page only, and repeat that request: its scan may be cached.
     let is_first = cursor.after.is_none();
+    // Exactly one of the two scans runs. They have different types.
     let first = is_first.then(|| reader.scan(Space::Current, span.clone(), Direction::Forward));
     let further = (!is_first).then(|| reader.scan_uncached(Space::Current, span));
     first.into_iter().flatten().chain(further.into_iter().flatten()).map(|entry| {
@@ -158,8 +166,9 @@ fn fill_page(
     cursor: &RangeCursor,
     bytes_max: usize,
 ) -> Result<RangePage, StoreError> {
-    let (mut kvs, mut bytes) = (Vec::new(), 0);
-    let left = request.limit_keys() - cursor.skipped.min(request.limit_keys());
+    let mut kvs = Vec::new();
+    let mut bytes = 0;
+    let left = request.limit_keys().saturating_sub(cursor.skipped);
     while (kvs.len() as u64) < left {
         if bytes >= bytes_max.max(1) {
             let after = kvs.last().map(|last: &KeyValue| last.key.clone());

@@ -91,10 +91,11 @@ impl RangeTombstones {
     /// Records that the oldest tombstone is expanded up to `start`, or completely if there is none.
     pub fn shrink(&mut self, start: Option<Bytes>) {
         let tombstones = Arc::make_mut(&mut self.0);
-        match (start, tombstones.first_mut()) {
-            (Some(start), Some(oldest)) => oldest.span.start = start,
-            (None, Some(_)) => drop(tombstones.remove(0)),
-            (_, None) => {}
+        let Some(oldest) = tombstones.first_mut() else { return };
+        if let Some(start) = start {
+            oldest.span.start = start;
+        } else {
+            tombstones.remove(0);
         }
     }
 

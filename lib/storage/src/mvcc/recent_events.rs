@@ -4,7 +4,7 @@
 //! previous version costs a search of the tables and a read of a value file each time. So a store
 //! that is asked for previous versions collects the events of the next operations, and keeps them.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, ops::Range};
 
 use bytes::Bytes;
 
@@ -17,12 +17,22 @@ const BYTES_MAX: usize = 8 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentEvents {
-    /// Each with its sub-revision and its bytes of memory.
-    events: VecDeque<(u32, Event, usize)>,
+    /// Oldest first.
+    events: VecDeque<KeptEvent>,
+    /// The sum of their bytes, at most [`BYTES_MAX`].
     bytes: usize,
-    /// All events from the first of these revisions on are kept, up to the second, exclusive.
-    whole: (Revision, Revision),
+    /// The revisions of which all events are kept.
+    whole: Range<Revision>,
+    /// The last revision whose events are collected.
     wanted_until: Revision,
+}
+
+#[derive(Clone, Debug)]
+struct KeptEvent {
+    sub_revision: u32,
+    event: Event,
+    /// The memory that it takes.
+    bytes: usize,
 }
 
 impl RecentEvents {
@@ -37,26 +47,33 @@ impl RecentEvents {
 
     /// Adds all events of a revision, with their sub-revisions.
     pub fn add<'e>(&mut self, revision: Revision, events: impl Iterator<Item = (u32, &'e Event)>) {
-        if revision != self.whole.1 {
-            *self = Self { whole: (revision, revision), wanted_until: self.wanted_until, ..Self::default() };
+        if revision != self.whole.end {
+            *self = Self { whole: revision..revision, wanted_until: self.wanted_until, ..Self::default() };
         }
-        self.whole.1 += 1;
-        for (sub, event) in events {
+        self.whole.end += 1;
+
+        for (sub_revision, event) in events {
             let bytes =
                 Event::OWN_BYTES + event.kv.key.len() + event.kv.value.len() + event.previous_value().len();
-            self.events.push_back((sub, event.detached(), bytes));
+            self.events.push_back(KeptEvent { sub_revision, event: event.detached(), bytes });
             self.bytes += bytes;
-            while let Some((_, oldest, bytes)) = self.events.pop_front_if(|_| self.bytes > BYTES_MAX) {
-                (self.bytes, self.whole.0) = (self.bytes - bytes, oldest.kv.mod_revision + 1);
+            while self.bytes > BYTES_MAX
+                && let Some(oldest) = self.events.pop_front()
+            {
+                self.bytes -= oldest.bytes;
+                self.whole.start = oldest.event.kv.mod_revision + 1;
             }
         }
     }
 
     /// The events from a revision on and before `end`, if all of them are kept.
     pub fn between(&self, from: Revision, end: Revision) -> Option<impl Iterator<Item = (u32, &Event)>> {
-        let before = |revision| self.events.partition_point(|(_, event, _)| event.kv.mod_revision < revision);
-        (self.whole.0 <= from && from < end && end <= self.whole.1)
-            .then(|| self.events.range(before(from)..before(end)).map(|(sub, event, _)| (*sub, event)))
+        let are_kept = self.whole.start <= from && from < end && end <= self.whole.end;
+        if !are_kept {
+            return None;
+        }
+        let before = |revision| self.events.partition_point(|kept| kept.event.kv.mod_revision < revision);
+        Some(self.events.range(before(from)..before(end)).map(|kept| (kept.sub_revision, &kept.event)))
     }
 }
 
@@ -65,7 +82,8 @@ impl Event {
     #[doc(hidden)]
     pub fn detached(&self) -> Event {
         let mut all = Bytes::from([&self.kv.key, &self.kv.value, self.previous_value()].concat());
-        let (key, value) = (all.split_to(self.kv.key.len()), all.split_to(self.kv.value.len()));
+        let key = all.split_to(self.kv.key.len());
+        let value = all.split_to(self.kv.value.len());
         let prev_kv =
             self.prev_kv.as_ref().map(|previous| KeyValue { key: key.clone(), value: all, ..*previous });
         Event { kind: self.kind, kv: KeyValue { key, value, ..self.kv }, prev_kv }

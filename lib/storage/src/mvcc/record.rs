@@ -46,10 +46,22 @@ pub const KEY_BYTES_MAX: usize = 32_000;
 
 /// The format byte of every value.
 pub(super) const FORMAT: u8 = 3;
+// The kinds of entries in the `Log`.
 const KIND_DELETE: u8 = 0;
 const KIND_CREATE: u8 = 1;
 const KIND_REPLACE: u8 = 2;
 const KIND_REPLACE_WITH_MILESTONE: u8 = 3;
+/// What a zero byte of a user key becomes within a longer key.
+const ESCAPED_ZERO: [u8; 2] = [0, u8::MAX];
+/// The end of a user key within a longer key.
+const ESCAPED_END: [u8; 2] = [0, 1];
+/// The first byte of the `Meta` keys of the owner's entries.
+const OWNER_PREFIX: u8 = 1;
+/// With this bit flipped, the bytes of lease ids sort as the signed numbers do.
+const SIGN_BIT: u64 = 1 << 63;
+/// The room reserved for a deletion beside its key: up to 12 bytes for a realistic position, and 3
+/// for the length of the key.
+const DELETION_BYTES: usize = 15;
 const POSITION_BYTES: usize = 12;
 /// Each version of a key whose number is a multiple of this has a milestone, and so has every
 /// deletion. This limits the number of pointers that a read of the past follows.
@@ -79,7 +91,7 @@ impl Position {
         Bytes::copy_from_slice(&self.encode())
     }
 
-    /// The same without an allocation.
+    /// As [`Position::key`], without an allocation.
     pub fn encode(self) -> [u8; POSITION_BYTES] {
         let mut out = [0; POSITION_BYTES];
         out[..8].copy_from_slice(&self.main.to_be_bytes());
@@ -183,12 +195,13 @@ impl VersionPointer {
         let mut decoder = Decoder::new(bytes);
         decoder.format("milestone", FORMAT)?;
         let pointer = Self::decode(&mut decoder)?;
-        decoder.finish().map(|()| pointer)
+        decoder.finish()?;
+        Ok(pointer)
     }
 
     fn encode(self, out: &mut Vec<u8>) {
         put_signed(out, self.position.main);
-        put_varint(out, u64::from(self.position.sub) << 1 | u64::from(self.in_past));
+        put_varint(out, (u64::from(self.position.sub) << 1) | u64::from(self.in_past));
     }
 
     fn decode(decoder: &mut Decoder<impl Input>) -> Result<Self, DecodeError> {
@@ -227,21 +240,22 @@ pub(super) fn split_milestone_key(bytes: &Bytes) -> Result<(Bytes, Position), De
     let cut = bytes.len().checked_sub(POSITION_BYTES).ok_or(DecodeError::Truncated { what: WHAT })?;
     let mut position = [0; POSITION_BYTES];
     position.copy_from_slice(&bytes[cut..]);
-    let escaped = bytes[..cut].strip_suffix(&[0, 1]).ok_or(DecodeError::Truncated { what: WHAT })?;
+    let escaped = bytes[..cut].strip_suffix(&ESCAPED_END).ok_or(DecodeError::Truncated { what: WHAT })?;
     // Most keys have no zero byte: they are shared, not copied.
     let key = if escaped.contains(&0) { unescape(escaped)?.into() } else { bytes.slice(..escaped.len()) };
     Ok((key, Position::decode(position)))
 }
 
+/// The escaped key, with room for `spare` further bytes.
 fn escape(key: &[u8], spare: usize) -> Vec<u8> {
-    let mut out = Vec::with_capacity(key.len() + 2 + spare);
+    let mut out = Vec::with_capacity(key.len() + ESCAPED_END.len() + spare);
     let mut parts = key.split(|byte| *byte == 0);
     out.extend_from_slice(parts.next().unwrap_or_default());
     for part in parts {
-        out.extend_from_slice(&[0, u8::MAX]);
+        out.extend_from_slice(&ESCAPED_ZERO);
         out.extend_from_slice(part);
     }
-    out.extend_from_slice(&[0, 1]);
+    out.extend_from_slice(&ESCAPED_END);
     out
 }
 
@@ -250,7 +264,7 @@ fn unescape(escaped: &[u8]) -> Result<Vec<u8>, DecodeError> {
     let mut bytes = escaped.iter();
     while let Some(byte) = bytes.next() {
         out.push(*byte);
-        if *byte == 0 && bytes.next() != Some(&u8::MAX) {
+        if *byte == 0 && bytes.next() != Some(&ESCAPED_ZERO[1]) {
             return Err(DecodeError::OutOfRange { what: "escape in a milestone key" });
         }
     }
@@ -306,6 +320,8 @@ impl LoggedChange {
             Some(_) if version.leaves_milestone() => KIND_REPLACE_WITH_MILESTONE,
             Some(_) => KIND_REPLACE,
         };
+
+        // One record has the key of the `Log` entry, followed by its value.
         let has_version = pointer.is_some();
         let mut key_end = 0;
         let write_head = |out: &mut Vec<u8>| {
@@ -317,19 +333,20 @@ impl LoggedChange {
             }
         };
         let mut record = arena.store(write_head, if has_version { &version.value } else { &[] });
+
         let current = if has_version {
             record.slice(key_end..)
         } else {
             arena.store(|out| version.encode_head(out), &version.value)
         };
-        let current = (record.slice(key_end - key.len()..key_end), current);
-        EncodedPut { logged: (record.split_to(POSITION_BYTES), record), current }
+        let current_key = record.slice(key_end - key.len()..key_end);
+        let log_key = record.split_to(POSITION_BYTES);
+        EncodedPut { logged: (log_key, record), current: (current_key, current) }
     }
 
     /// Encodes a deletion, which always has a previous version.
     pub fn encode_delete(pointer: VersionPointer, key: &[u8]) -> Bytes {
-        // 15: up to 12 bytes for a realistic position, 3 for the length of the key.
-        let mut out = Vec::with_capacity(key.len() + 15);
+        let mut out = Vec::with_capacity(key.len() + DELETION_BYTES);
         Self::encode(&mut out, KIND_DELETE, Some(pointer), key);
         out.into()
     }
@@ -358,6 +375,7 @@ impl<B: Input> LoggedChange<B> {
         let at = position.array::<POSITION_BYTES>("log key")?;
         // Only deletions that may share their position have their user key here.
         let expanded_key = position.rest();
+
         let mut decoder = Decoder::of(value);
         decoder.format("log entry", FORMAT)?;
         let kind = decoder.byte("kind of log entry")?;
@@ -369,8 +387,12 @@ impl<B: Input> LoggedChange<B> {
             tag => return Err(DecodeError::UnknownTag { what: "kind of log entry", tag }),
         };
         let key = decoder.bytes("key of a log entry")?;
+
         let version = match kind {
-            KIND_CREATE | KIND_DELETE => decoder.finish().map(|()| None)?,
+            KIND_CREATE | KIND_DELETE => {
+                decoder.finish()?;
+                None
+            }
             _ => Some(decoder.rest()),
         };
         Ok(Self {
@@ -397,6 +419,7 @@ pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
         Space::Current | Space::Past => (&entry[..], 0),
         _ => return None,
     };
+
     let version = Version::decode_current(encoded).ok()?;
     let key_end = entry.len() - encoded.len();
     let current_key = key_end.saturating_sub(key_bytes)..key_end;
@@ -414,7 +437,7 @@ pub(super) fn lease_key(id: LeaseId) -> Bytes {
 
 pub(super) fn split_lease_key(bytes: Bytes) -> Result<(LeaseId, Bytes), DecodeError> {
     let mut decoder = Decoder::new(bytes);
-    let id = u64::from_be_bytes(decoder.array("lease id")?) ^ (1 << 63);
+    let id = u64::from_be_bytes(decoder.array("lease id")?) ^ SIGN_BIT;
     Ok((id as LeaseId, decoder.rest()))
 }
 
@@ -447,17 +470,18 @@ impl Lease {
         let ttl_seconds = decoder.signed("time to live")?;
         let remaining_seconds =
             if decoder.is_empty() { None } else { Some(decoder.signed("remaining time")?) };
-        decoder.finish().map(|()| Lease { ttl_seconds, remaining_seconds })
+        decoder.finish()?;
+        Ok(Lease { ttl_seconds, remaining_seconds })
     }
 }
 
 fn sortable(id: LeaseId) -> [u8; 8] {
-    (id as u64 ^ (1 << 63)).to_be_bytes()
+    (id as u64 ^ SIGN_BIT).to_be_bytes()
 }
 
 /// The `Meta` key of the owner's entry `name`.
 pub fn meta_key(name: &[u8]) -> Bytes {
-    [&[1], name].concat().into()
+    [&[OWNER_PREFIX], name].concat().into()
 }
 
 /// Reports an entry that the store cannot have written.

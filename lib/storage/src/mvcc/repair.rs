@@ -17,6 +17,9 @@
 //! The store's own originals are tried before any peer (`repair_originals.rs`). Without a peer,
 //! an older copy can supply the newest versions (`repair_from_copy.rs`).
 //!
+//! The steps for values are in `repair_values.rs`, those for keys and attachments in
+//! `repair_keys.rs`, those for changes in `repair_changes.rs`, and the others in `repair_walk.rs`.
+//!
 //! A question about a gap lists the entries that are still there, so only missing ones are sent.
 //!
 //! # Why it is safe beside operations
@@ -30,27 +33,18 @@
 //! changes are not fetched. A gap among them becomes one in `Past` when the sweep has passed it,
 //! because from then on only pointers lead there.
 
-use std::ops::Bound;
-
 use bytes::Bytes;
 
 use super::{
     Revision, Store, StoreError,
-    copy::CopiedChange,
     encoding::DecodeError,
-    gaps::{Gaps, revision_of, revisions},
-    import::COMPACTED_VERSION,
+    gaps::{Gaps, revision_of},
     overlay::Ignored,
-    record::{
-        LoggedChange, Position, Version, VersionPointer, attachment_key, damaged, meta_key, milestone_key,
-        split_lease_key,
-    },
+    record::{Position, damaged, meta_key},
     repair_messages::{Answer, Question, Wanted, fingerprint},
-    repair_originals::OriginalKeys,
-    repair_progress::{Fill, PointerSearch},
     state::State,
 };
-use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span, before, successor};
+use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span};
 
 /// The entries that a step reads, and that a question lists.
 pub(super) const STEP_ENTRIES: usize = 1_024;
@@ -86,20 +80,27 @@ impl<K: Kv> Store<K> {
         if self.repair.retried_at != self.state.compacted {
             self.retry_repairs(true);
         }
-        let has_worked = self.repair.asked.is_some()
-            || self.repairing(|store| {
-                let has_worked = store.take_keys_of_originals(held)?
-                    || store.search_pointers()?
-                    || store.check_values()?
-                    || store.ask_for_keys(held)?
-                    || store.restore_attachments()?
-                    || store.ask_for_changes(held)?
-                    || store.walk_history(held)?;
-                store.ask_originals()?;
-                Ok(has_worked)
-            })?;
-        let worked = if has_worked { RepairStep::Worked } else { RepairStep::Idle };
-        Ok(self.repair.asked.as_ref().map_or(worked, |question| RepairStep::Ask(question.encode())))
+
+        let has_worked = self.repair.asked.is_some() || self.repairing(|store| store.work_or_ask(held))?;
+        Ok(match &self.repair.asked {
+            Some(question) => RepairStep::Ask(question.encode()),
+            None if has_worked => RepairStep::Worked,
+            None => RepairStep::Idle,
+        })
+    }
+
+    /// Takes the first step that has any work, and returns whether there was one. It may leave a
+    /// question.
+    fn work_or_ask(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let has_worked = self.take_keys_of_originals(held)?
+            || self.search_pointers()?
+            || self.check_values()?
+            || self.ask_for_keys(held)?
+            || self.restore_attachments()?
+            || self.ask_for_changes(held)?
+            || self.walk_history(held)?;
+        self.ask_originals()?;
+        Ok(has_worked)
     }
 
     /// Takes the answer to the open question, and flushes. Returns whether it was of any use.
@@ -108,8 +109,11 @@ impl<K: Kv> Store<K> {
     /// As [`Store::repair_step`].
     #[doc(hidden)]
     pub fn take_repair(&mut self, question: &Bytes, answer: &Bytes) -> Result<bool, StoreError> {
-        let asked = self.repair.asked.clone().filter(|asked| asked.encode() == *question);
-        let Some((asked, answer)) = asked.zip(Answer::decode(answer).ok()) else { return Ok(false) };
+        let Some(asked) = self.repair.asked.clone() else { return Ok(false) };
+        if asked.encode() != *question {
+            return Ok(false);
+        }
+        let Ok(answer) = Answer::decode(answer) else { return Ok(false) };
         self.repairing(|store| store.take_answer(asked, answer))
     }
 
@@ -127,8 +131,12 @@ impl<K: Kv> Store<K> {
                     self.postpone_refused_repair()?;
                 }
                 Ok(RepairStep::Worked) => {}
-                Err(error) if error.is_damage() && self.review_damage()? => {}
-                Err(error) if error.is_damage() => break,
+                Err(error) if error.is_damage() => {
+                    let has_found_more = self.review_damage()?;
+                    if !has_found_more {
+                        break;
+                    }
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -141,14 +149,14 @@ impl<K: Kv> Store<K> {
         let repair = &mut self.repair;
         match repair.asked.take() {
             Some(Question::Versions(wanted)) => {
-                match repair.walk.as_mut().filter(|it| it.after_step.is_some()) {
-                    Some(walk) => {
-                        (walk.next, walk.is_complete) = (walk.after_step.take().unwrap_or_default(), false)
-                    }
-                    None => {
-                        repair.unanswered = wanted.iter().map(Wanted::entry).collect();
-                        repair.pass_value(repair.unanswered.last().cloned());
-                    }
+                if let Some(walk) = &mut repair.walk
+                    && let Some(after_step) = walk.after_step.take()
+                {
+                    walk.next = after_step;
+                    walk.is_complete = false;
+                } else {
+                    repair.unanswered = wanted.iter().map(Wanted::entry).collect();
+                    repair.pass_value(repair.unanswered.last().cloned());
                 }
             }
             Some(Question::Keys { span, .. }) => {
@@ -179,6 +187,7 @@ impl<K: Kv> Store<K> {
             self.postpone_repair();
             return Ok(None);
         };
+
         let compacted = self.state.compacted;
         assert!(base <= compacted, "expected to give up only history before {compacted}, found {base}");
         self.repair.asked = None;
@@ -244,9 +253,11 @@ impl<K: Kv> Store<K> {
         self.overlay.ignored = Ignored::All;
         let before = self.state;
         let gaps_before = self.overlay.gaps.clone();
+
         // What a failing step has restored until then is right, too.
         let result = work(self);
         self.overlay.ignored = Ignored::None;
+
         self.assert_only_repaired(&before, &gaps_before);
         self.flush()?;
         result
@@ -261,6 +272,7 @@ impl<K: Kv> Store<K> {
             let was_there = gaps_before.of(Space::Current).any(|old| old.span.covers(&gap.span));
             assert!(was_there, "expected a repair to lose no keys, found {}", gap.describe());
         }
+
         for (key, entry) in self.overlay.unflushed(Space::Current) {
             let Some(entry) = entry else { panic!("expected a repair to delete no key, found {key:?}") };
             let is_allowed = match self.overlay.engine.get_head(Space::Current, key) {
@@ -271,6 +283,7 @@ impl<K: Kv> Store<K> {
             };
             assert!(is_allowed, "expected a repair to write only missing keys and values, found {key:?}");
         }
+
         let leases = self.overlay.unflushed(Space::Lease);
         let owned = self.overlay.unflushed(Space::Meta).filter(|(key, _)| key.starts_with(&meta_key(&[])));
         let changed = leases.chain(owned).next();
@@ -301,245 +314,8 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// Restores the next missing keys that an original has. Returns whether any were left to try.
-    fn take_keys_of_originals(&mut self, held: &[Span]) -> Result<bool, StoreError> {
-        if !self.overlay.has_originals || self.repair.has_read_originals {
-            return Ok(false);
-        }
-        let rest = Span { start: self.repair.next_original.clone(), end: None };
-        let gaps = self.overlay.gaps.of(Space::Current).map(|gap| gap.span.intersection(&rest));
-        let next =
-            gaps.flat_map(|gap| held.iter().map(move |own| own.intersection(&gap))).find(|it| !it.is_empty());
-        let found = next.clone().map(|span| self.keys_of_originals(span)).transpose()?.flatten();
-        let Some((asked, OriginalKeys { span, versions, is_complete })) = next.zip(found) else {
-            self.repair.has_read_originals = true;
-            return Ok(false);
-        };
-        let is_beginning = span.start == asked.start && !span.is_empty() && asked.covers(&span);
-        assert!(is_beginning, "expected the beginning of {asked:?}, found {span:?}");
-        self.restore_keys(&span, versions)?;
-        if is_complete {
-            self.forget_unrestored(&span)?;
-            self.close_keys(&span);
-        }
-        self.repair.has_read_originals = span.end.is_none();
-        self.repair.next_original = span.end.unwrap_or_default();
-        Ok(true)
-    }
-
-    /// Takes a step of the search for pointers. At its end, the entries without one are removed.
-    fn search_pointers(&mut self) -> Result<bool, StoreError> {
-        let Some(mut search) = self.repair.search.take() else { return Ok(false) };
-        let rest = Span { start: search.next.clone(), end: None };
-        let entries =
-            self.overlay.scan_heads(Space::Log, rest.clone(), Direction::Forward).take(STEP_ENTRIES);
-        let entries = entries.collect::<Result<Vec<_>, _>>()?;
-        if self.overlay.gaps.check(Space::Log, &rest).is_err() {
-            // A lost change may point to any of them.
-            return Ok(true);
-        }
-        let Some((last, _)) = entries.last() else {
-            search.unused.into_iter().for_each(|(space, key)| self.give_up_compacted(space, key));
-            return Ok(true);
-        };
-        search.next = successor(last);
-        for entry in entries {
-            if let Some(pointer) = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?.previous {
-                let space = if pointer.in_past { Space::Past } else { Space::Log };
-                search.unused.remove(&(space, pointer.position.key()));
-            }
-        }
-        if !search.unused.is_empty() {
-            self.repair.search = Some(search);
-        }
-        Ok(true)
-    }
-
-    /// The sweep never removes a version whose pointer was lost, and nobody else has kept it. So a
-    /// compacted one that nobody has supplied is removed, and the walk for a gap finds out whether
-    /// a pointer still leads there. If its error may pass, that has to be known first.
-    fn review_unanswered(&mut self) -> Result<(), StoreError> {
-        let passed = self.state.compacted.min(self.state.swept.main);
-        let mut search = PointerSearch { next: revisions(passed, passed).start, ..PointerSearch::default() };
-        for (space, key) in std::mem::take(&mut self.repair.unanswered) {
-            if space == Space::Current || revision_of(&key) >= passed {
-                continue;
-            }
-            match self.overlay.engine.get(space, &key) {
-                Err(error) if error.may_pass() => {
-                    if !self.is_newest_version(space, &key)? {
-                        search.unused.insert((space, key));
-                    }
-                }
-                Err(_) => self.give_up_compacted(space, key),
-                Ok(_) => self.values.has_changed |= self.values.entries.remove(&(space, key)),
-            }
-        }
-        if !search.unused.is_empty() {
-            self.repair.search = Some(search);
-        }
-        Ok(())
-    }
-
-    /// Whether a damaged entry may be the change that has written the newest version of its key.
-    fn is_newest_version(&self, space: Space, key: &Bytes) -> Result<bool, StoreError> {
-        let Some((_, user_key, version)) = self.head_of_damaged(space, key)? else { return Ok(true) };
-        if space != Space::Log {
-            return Ok(false);
-        }
-        Ok(match self.overlay.newest(&user_key, false)? {
-            Some(newest) => {
-                Version::decode_position(&newest).map_err(damaged(Space::Current))? == version.position
-            }
-            None => self.overlay.gaps.contains(Space::Current, &user_key),
-        })
-    }
-
-    fn give_up_compacted(&mut self, space: Space, key: Bytes) {
-        let revision = revision_of(&key);
-        let compacted = self.state.compacted;
-        assert!(
-            matches!(space, Space::Log | Space::Past) && revision < compacted,
-            "expected history from before revision {compacted}, found revision {revision} in {space:?}"
-        );
-        self.overlay.remove(space, key.clone());
-        self.add_past_gap(revisions(revision, revision + 1));
-        self.values.has_changed |= self.values.entries.remove(&(space, key));
-    }
-
-    /// Drops the next values that are no longer damaged, and asks for the others.
-    fn check_values(&mut self) -> Result<bool, StoreError> {
-        self.review_unanswered()?;
-        if self.repair.search.is_some() {
-            return Ok(true);
-        }
-        self.repair.has_new_values = false;
-        let after = self.repair.last_value.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        let entries = self.values.entries.range((after, Bound::Unbounded)).take(VERSIONS_MAX);
-        let (entries, mut wanted) = (Vec::from_iter(entries.cloned()), Vec::new());
-        for (space, key) in &entries {
-            match self.head_of_damaged(*space, key)? {
-                Some((_, user_key, version)) => {
-                    wanted.push(Wanted { space: *space, key: user_key, position: version.position });
-                }
-                None => self.values.has_changed |= self.values.entries.remove(&(*space, key.clone())),
-            }
-        }
-        self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
-        self.repair.walk.iter_mut().for_each(|walk| walk.after_step = None);
-        Ok(!entries.is_empty())
-    }
-
-    /// The head of an entry whose value is damaged, with its user key if it has one, and its
-    /// version.
-    pub(super) fn head_of_damaged(
-        &self,
-        space: Space,
-        key: &Bytes,
-    ) -> Result<Option<(Head, Bytes, Version)>, StoreError> {
-        // The overlay may have a copy of what the engine has lost.
-        let engine = &self.overlay.engine;
-        let Some(head) = engine.get_head(space, key)?.filter(|head| head.omitted_bytes > 0) else {
-            return Ok(None);
-        };
-        match engine.get(space, key).map_err(StoreError::from) {
-            Err(error) if error.is_damage() => {}
-            whole => return whole.map(|_| None),
-        }
-        let (user_key, version) = match space {
-            Space::Log => {
-                let change =
-                    LoggedChange::decode((key.clone(), head.bytes.clone())).map_err(damaged(space))?;
-                (change.key, change.version.unwrap_or_default())
-            }
-            Space::Current => (key.clone(), head.bytes.clone()),
-            _ => (Bytes::new(), head.bytes.clone()),
-        };
-        Ok(Some((head, user_key, Version::decode_current(version).map_err(damaged(space))?)))
-    }
-
-    fn take_versions(&mut self, wanted: &[Wanted], answer: Answer) -> Result<bool, StoreError> {
-        let mut is_useful = false;
-        for (CopiedChange { position, version, .. }, _) in answer.changes {
-            let Some(version) = version else { continue };
-            for wanted in wanted.iter().filter(|wanted| wanted.position == position) {
-                self.restore_version(wanted, &version)?;
-                is_useful = true;
-            }
-        }
-        Ok(is_useful)
-    }
-
-    /// Writes the value of a version wherever it is damaged. Returns whether it was anywhere.
-    /// `user_key` is empty if it is not known.
-    pub(super) fn restore_value(&mut self, user_key: &Bytes, version: &Version) -> Result<bool, StoreError> {
-        let at = version.position.key();
-        let bare = Version { value: Bytes::new(), ..version.clone() };
-        let restored_before = self.restored;
-        // The entries of a version share their value in the engine, and so its damage.
-        for (space, key) in [(Space::Current, user_key), (Space::Log, &at), (Space::Past, &at)] {
-            let found = if key.is_empty() { None } else { self.head_of_damaged(space, key)? };
-            if let Some((head, ..)) =
-                found.filter(|it| it.2 == bare && it.0.omitted_bytes == version.value.len())
-            {
-                self.overlay.put(space, key.clone(), [&head.bytes[..], &version.value].concat().into());
-                self.values.has_changed |= self.values.entries.remove(&(space, key.clone()));
-                self.restored += 1;
-            }
-        }
-        Ok(self.restored > restored_before)
-    }
-
-    fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
-        self.restore_value(&wanted.key, version)?;
-        let at = version.position.key();
-        let is_walked = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
-        if is_walked && self.overlay.get_head(wanted.space, &at)?.is_none() {
-            // A change that only a pointer leads to needs no pointer of its own.
-            let logged = LoggedChange::encode_put(
-                &mut self.overlay.arena,
-                Some(COMPACTED_VERSION),
-                &wanted.key,
-                version,
-            );
-            let entry = if wanted.space == Space::Log { logged.logged.1 } else { logged.current.1 };
-            self.overlay.put(wanted.space, at, entry);
-            self.restored += 1;
-        } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
-            // It is gone by now, or the answer does not fit. Neither must be asked for again at
-            // once.
-            self.repair.pass_value(Some(wanted.entry()));
-        }
-        Ok(())
-    }
-
-    fn ask_for_keys(&mut self, held: &[Span]) -> Result<bool, StoreError> {
-        let Some(gap) = self.overlay.gaps.of(Space::Current).find(|gap| self.repair.is_due(gap)).cloned()
-        else {
-            return Ok(false);
-        };
-        // These keys are sound elsewhere. An operator who deletes the lost range must not hit them.
-        if let Some(foreign) = first_foreign(&gap.span, held) {
-            self.close_keys(&foreign);
-            // A gap is not divided if there are too many.
-            if !self.overlay.gaps.iter().any(|it| *it == gap) {
-                return Ok(true);
-            }
-        }
-        let own = held.iter().find(|span| span.overlaps(&gap.span)).expect("a foreign gap is closed");
-        let position = |(key, head): (Bytes, Head)| Ok((key, Version::decode_position(&head.bytes)?));
-        let (span, known) = self.known(Space::Current, gap.span.intersection(own), position)?;
-        let State { revision, compacted, .. } = self.state;
-        // A version that a range tombstone hides is in `Current`, too.
-        let hidden = self.overlay.tombstones.iter().rev().filter(|it| it.position.main >= compacted);
-        let hidden = hidden.map(|it| (it.position.main - 1, it.span.intersection(&span)));
-        let parts = [(revision, span.clone())].into_iter().chain(hidden).filter(|it| !it.1.is_empty());
-        self.repair.asked = Some(Question::Keys { parts: parts.collect(), span, known });
-        Ok(true)
-    }
-
     /// The first part of a span that has a limited number of entries, and their fingerprints.
-    fn known(
+    pub(super) fn known(
         &self,
         space: Space,
         mut span: Span,
@@ -547,219 +323,15 @@ impl<K: Kv> Store<K> {
     ) -> Result<(Span, Vec<u64>), StoreError> {
         let mut known = Vec::new();
         for entry in self.overlay.scan_heads(space, span.clone(), Direction::Forward) {
-            let entry = entry?;
+            let (stored_key, head) = entry?;
             if known.len() == STEP_ENTRIES {
-                span.end = Some(Bytes::copy_from_slice(&entry.0));
+                span.end = Some(Bytes::copy_from_slice(&stored_key));
                 break;
             }
-            let (key, position) = name(entry).map_err(damaged(space))?;
+            let (key, position) = name((stored_key, head)).map_err(damaged(space))?;
             known.push(fingerprint(&key, position));
         }
         Ok((span, known))
-    }
-
-    fn take_keys(&mut self, span: Span, answer: Answer) -> Result<bool, StoreError> {
-        let Some(span) = answer.covered(&span) else { return Ok(false) };
-        self.restore_keys(&span, answer.changes.into_iter().map(|(change, _)| change))?;
-        self.forget_unrestored(&span)?;
-        self.close_keys(&span);
-        Ok(true)
-    }
-
-    /// Writes the versions whose keys are in a span, and are still missing.
-    pub(super) fn restore_keys(
-        &mut self,
-        span: &Span,
-        versions: impl IntoIterator<Item = CopiedChange>,
-    ) -> Result<(), StoreError> {
-        for CopiedChange { key, version, .. } in versions {
-            let Some(version) = version else { continue };
-            if !span.contains(&key) {
-                continue;
-            }
-            let (key, entry) = (Bytes::copy_from_slice(&key), version.encode_current());
-            let is_expanded =
-                match self.overlay.tombstones.deletion(&key, &entry).map_err(damaged(Space::Current))? {
-                    Some(at) => self
-                        .overlay
-                        .get_head(Space::Log, &LoggedChange::expanded_log_key(at, &key))?
-                        .is_some(),
-                    None => false,
-                };
-            if !is_expanded
-                && self.overlay.gaps.contains(Space::Current, &key)
-                && self.overlay.newest(&key, false)?.is_none()
-            {
-                if version.lease != 0 {
-                    self.overlay.put(Space::LeaseKey, attachment_key(version.lease, &key), Bytes::new());
-                }
-                self.overlay.put(Space::Current, key, entry);
-                self.restored += 1;
-            }
-        }
-        Ok(())
-    }
-
-    /// A key that a compacted range tombstone hides is not restored. So no expansion detaches it
-    /// from its lease, and the log will lack its deletion.
-    fn forget_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
-        let tombstones = self.overlay.tombstones.iter().filter(|it| it.span.overlaps(span));
-        let compacted = tombstones.filter(|it| it.position.main < self.state.compacted);
-        let deletions = Vec::from_iter(compacted.map(|it| (it.position.main, it.span.intersection(span))));
-        if deletions.is_empty() {
-            return Ok(());
-        }
-        let mut unused = Vec::new();
-        for entry in self.overlay.scan(Space::LeaseKey, Span::ALL, Direction::Forward) {
-            let (attachment, _) = entry?;
-            let (_, key) = split_lease_key(attachment.clone()).map_err(damaged(Space::LeaseKey))?;
-            if span.contains(&key) && self.overlay.newest(&key, false)?.is_none() {
-                unused.push(attachment);
-            }
-        }
-        unused.into_iter().for_each(|attachment| self.overlay.remove(Space::LeaseKey, attachment));
-        for (at, unknown) in deletions {
-            self.overlay.gaps.add(Space::Log, revisions(at, at + 1), 0);
-            // A read of the time before the deletion would take these keys for absent.
-            self.record_base(&unknown, self.state.compacted)?;
-        }
-        Ok(())
-    }
-
-    /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.
-    pub(super) fn close_keys(&mut self, span: &Span) {
-        self.overlay.gaps.close(Space::Current, span);
-        let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
-        self.counts.recount(&mut self.overlay, span);
-        self.overlay.ignored = ignored;
-        // The attachments and the history may have waited for these keys.
-        self.repair.postponed.retain(|gap| gap.space == Space::Current);
-        self.walk_again_for_orphans();
-    }
-
-    fn restore_attachments(&mut self) -> Result<bool, StoreError> {
-        // A key that is still missing may have a lease, whose end must wait for it.
-        let has_all_keys = self.overlay.gaps.of(Space::Current).next().is_none();
-        if !self.overlay.gaps.of(Space::LeaseKey).any(|gap| has_all_keys || self.repair.is_due(gap)) {
-            return Ok(false);
-        }
-        let rest = Span { start: self.repair.next_attached.clone(), end: None };
-        let entries = self.overlay.scan_heads(Space::Current, rest, Direction::Forward).take(STEP_ENTRIES);
-        let entries: Vec<(Bytes, Head)> = entries.collect::<Result<_, _>>()?;
-        for (key, head) in &entries {
-            let lease = Version::decode_current(head.bytes.clone()).map_err(damaged(Space::Current))?.lease;
-            let attachment = attachment_key(lease, key);
-            if lease != 0 && self.overlay.gaps.contains(Space::LeaseKey, &attachment) {
-                self.overlay.put(Space::LeaseKey, attachment, Bytes::new());
-            }
-        }
-        self.repair.next_attached = entries.last().map(|(key, _)| successor(key)).unwrap_or_default();
-        if entries.is_empty() && has_all_keys {
-            self.overlay.gaps.close(Space::LeaseKey, &Span::ALL);
-        } else if entries.is_empty() {
-            self.repair.postponed.extend(self.overlay.gaps.of(Space::LeaseKey).cloned());
-        }
-        Ok(true)
-    }
-
-    fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
-        let State { compacted, swept, .. } = self.state;
-        let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
-        self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
-        let passed = revisions(0, compacted.min(swept.main));
-        let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
-        if let Some(span) = first.filter(|span| !span.is_empty()) {
-            self.overlay.gaps.close(Space::Log, &span);
-            self.add_past_gap(span);
-            return Ok(true);
-        }
-        // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
-        let from = self.kept_from()?;
-        let kept = Span { start: revisions(from, from).start, end: None };
-        let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&kept));
-        let Some(gap) = first.filter(|gap| self.repair.is_due(gap) && self.overlay.tombstones.is_empty())
-        else {
-            return Ok(false);
-        };
-        let changes = gap.span.intersection(&kept);
-        // A peer has the pointers of all changes after its oldest revision.
-        let oldest_needed = from.max(revision_of(&changes.start) - 1);
-        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
-        let mut fill = fill.unwrap_or_else(|| Fill {
-            gap: gap.clone(),
-            from,
-            next: changes.start.clone(),
-            changes,
-            keys: held.to_vec(),
-        });
-        fill.gap = gap.clone();
-        fill.from = from;
-        let Some(keys) = fill.keys.first().cloned() else {
-            self.overlay.gaps.close(Space::Log, &fill.changes);
-            return Ok(true);
-        };
-        let name = |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
-        let rest = Span { start: fill.next.clone(), ..fill.changes.clone() };
-        let (changes, known) = self.known(Space::Log, rest, name)?;
-        self.repair.asked = Some(Question::Changes { changes, keys, compacted: oldest_needed, known });
-        self.repair.fill = Some(fill);
-        Ok(true)
-    }
-
-    fn take_changes(&mut self, changes: &Span, keys: &Span, answer: Answer) -> Result<bool, StoreError> {
-        let answered = Answer { next: answer.keys_end.clone(), ..Answer::default() }.covered(keys);
-        let Some((changes, answered)) = answer.covered(changes).zip(answered) else { return Ok(false) };
-        // A compaction, or a change of the holds, may have come since the question.
-        let from = self.kept_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
-        // The earlier history may keep a hole. It must not be copied from here, and must not be
-        // filled later: the pointers into it are chosen now.
-        self.record_base(&Span::ALL, from)?;
-        for (change, previous) in answer.changes {
-            if change.position.main >= from && answered.contains(&change.key) {
-                self.restore_change(change, previous)?;
-            }
-        }
-        let Some(fill) = &mut self.repair.fill else { return Ok(true) };
-        let rest = before(keys.clone(), &answered, Direction::Backward);
-        fill.keys.splice(..1, [answered, rest].into_iter().filter(|span| !span.is_empty()));
-        fill.next = changes.end.clone().unwrap_or_default();
-        if changes.end == fill.changes.end {
-            fill.keys.remove(0);
-            fill.next = fill.changes.start.clone();
-        }
-        Ok(true)
-    }
-
-    fn restore_change(&mut self, change: CopiedChange, previous: Option<Position>) -> Result<(), StoreError> {
-        let CopiedChange { key, position, version } = change;
-        let logged = |store: &Self, log_key: Bytes| -> Result<Option<LoggedChange>, StoreError> {
-            let head = store.overlay.get_head(Space::Log, &log_key)?;
-            head.map(|head| LoggedChange::decode_head((log_key, head)))
-                .transpose()
-                .map_err(damaged(Space::Log))
-        };
-        let expanded = LoggedChange::expanded_log_key(position, &key);
-        if logged(self, position.key())?.is_some_and(|it| it.key == key)
-            || logged(self, expanded.clone())?.is_some()
-        {
-            return Ok(());
-        }
-        let mut pointer = previous.map(|position| VersionPointer { position, in_past: true });
-        if let Some(pointer) = &mut pointer {
-            pointer.in_past = logged(self, pointer.position.key())?.is_none_or(|it| it.version.is_none());
-        }
-        if let Some(pointer) = pointer.filter(|_| version.as_ref().is_none_or(Version::leaves_milestone)) {
-            self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
-        }
-        let (log_key, entry) = match version {
-            Some(version) => {
-                LoggedChange::encode_put(&mut self.overlay.arena, pointer, &key, &version).logged
-            }
-            None => (expanded, LoggedChange::encode_delete(pointer.unwrap_or(COMPACTED_VERSION), &[])),
-        };
-        self.overlay.put(Space::Log, log_key.clone(), entry.clone());
-        self.restored += 1;
-        self.sweep_if_passed(&LoggedChange::decode((log_key, entry)).map_err(damaged(Space::Log))?)
     }
 
     /// The number of entries that answers have restored since the last call.
@@ -767,17 +339,4 @@ impl<K: Kv> Store<K> {
     pub fn take_restored(&mut self) -> u64 {
         std::mem::take(&mut self.restored)
     }
-}
-
-/// The first part of a span that is in none of the ascending spans of `held`.
-fn first_foreign(span: &Span, held: &[Span]) -> Option<Span> {
-    let mut rest = span.clone();
-    for own in held.iter().filter(|own| own.overlaps(span)) {
-        let head = before(rest.clone(), own, Direction::Forward);
-        if !head.is_empty() {
-            return Some(head);
-        }
-        rest = before(rest, own, Direction::Backward);
-    }
-    Some(rest).filter(|rest| !rest.is_empty())
 }

@@ -124,7 +124,8 @@ impl<K: Kv> Store<K> {
         let mut restored = 0;
         for change in &supply.versions {
             let key = &change.kv.key;
-            let Some((_, _, own)) = self.head_of_damaged(Space::Current, key)? else { continue };
+            let Some(entry) = self.head_of_damaged(Space::Current, key)? else { continue };
+            let own = entry.version;
             if own.position.main == change.kv.mod_revision {
                 let version = Version { position: own.position, ..version_of(change) };
                 restored += u64::from(self.restore_value(key, &version)?);
@@ -145,6 +146,7 @@ impl<K: Kv> Store<K> {
                 by_original.entry(loss.age).or_default().push(loss);
             }
         }
+
         let restored_before = self.restored;
         let mut obstacle = None;
         for (age, mut losses) in by_original {
@@ -156,6 +158,7 @@ impl<K: Kv> Store<K> {
             if later.is_none() || losses.len() < count {
                 obstacle = Some(SupplyObstacle::UnknownChanges);
             }
+
             let Some(later) = later else { continue };
             let mut fates = self.fates_in_copy(supply, &spans, numbers)?;
             fates.extend(later);
@@ -182,8 +185,10 @@ impl<K: Kv> Store<K> {
     /// Whether an original has had the gap already, and its keys there are accounted for.
     fn has_lost_nothing_since(&self, original: &View<K::Snapshot>, loss: &Loss) -> bool {
         let is_accounted_for = |(key, head): (Bytes, Head)| {
-            self.overlay.newest(&key, false).is_ok_and(|newest| newest.is_some())
-                || Version::decode_current(head.bytes).is_ok_and(|it| loss.deletions.contains(&key, &it))
+            let is_there = self.overlay.newest(&key, false).is_ok_and(|newest| newest.is_some());
+            is_there
+                || Version::decode_current(head.bytes)
+                    .is_ok_and(|version| loss.deletions.contains(&key, &version))
         };
         let Guarded { inner, gaps } = &original.snapshot;
         let mut entries = inner.scan_heads(Space::Current, loss.span.clone(), Direction::Forward);
@@ -198,11 +203,13 @@ impl<K: Kv> Store<K> {
         spans: &[Span],
         numbers: SubRevisions,
     ) -> Result<BTreeMap<Bytes, Fate>, StoreError> {
-        let within = supply.versions.iter().filter(|it| place_in(spans, &it.kv.key).is_some());
-        let mut versions = BTreeMap::from_iter(within.map(|it| (it.kv.key.clone(), version_of(it))));
+        let within = supply.versions.iter().filter(|change| place_in(spans, &change.kv.key).is_some());
+        let mut versions =
+            BTreeMap::from_iter(within.map(|change| (change.kv.key.clone(), version_of(change))));
         if numbers == SubRevisions::MayDiffer {
             self.find_sub_revisions(&mut versions)?;
         }
+
         let fate = |version: Version| {
             // The next put would point to a change at this position, which `Log` does not have.
             let is_misplaced =
@@ -220,11 +227,14 @@ impl<K: Kv> Store<K> {
             version.position.sub |= UNKNOWN_SUB_REVISION;
             doubtful.insert(version.position.main);
         }
+
         for main in doubtful {
             for entry in self.overlay.scan_heads(Space::Log, revisions(main, main + 1), Direction::Forward) {
                 let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
-                let version = versions.get_mut(&change.key).filter(|it| it.position.main == main);
-                if let Some(version) = version.filter(|_| !change.deleted) {
+                if !change.deleted
+                    && let Some(version) = versions.get_mut(&change.key)
+                    && version.position.main == main
+                {
                     version.position = change.position;
                 }
             }
@@ -242,9 +252,8 @@ impl<K: Kv> Store<K> {
     ) -> Result<(), StoreError> {
         let mut versions = Vec::new();
         let mut unknown = Vec::new();
-        for (key, fate) in
-            fates.range(loss.span.start.clone()..).take_while(|(key, _)| loss.span.contains(key))
-        {
+        let within = fates.range(loss.span.start.clone()..).take_while(|(key, _)| loss.span.contains(key));
+        for (key, fate) in within {
             match fate {
                 Fate::Has(version) => {
                     let tombstone = original.tombstones.deletion(key, &version.encode_current());
@@ -310,17 +319,25 @@ impl<S: Reader> View<S> {
         if self.oldest_revision(&Span::ALL)? > first {
             return Ok(None);
         }
+
         let later = revisions(first, self.state.revision + 1);
         let mut last_changes = BTreeMap::new();
         for (count, entry) in self.snapshot.scan_heads(Space::Log, later, Direction::Forward).enumerate() {
-            let Some(entry) = entry.ok().filter(|_| count < LATER_CHANGES_MAX) else { return Ok(None) };
+            let Ok(entry) = entry else { return Ok(None) };
+            if count >= LATER_CHANGES_MAX {
+                return Ok(None);
+            }
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
             if place_in(spans, &change.key).is_some() {
                 last_changes.insert(change.key.clone(), change);
             }
         }
-        let fates = last_changes.into_iter().map(|(key, change)| Ok((key, self.fate_of(&change)?)));
-        fates.collect::<Result<_, _>>().map(Some)
+
+        let mut fates = BTreeMap::new();
+        for (key, change) in last_changes {
+            fates.insert(key, self.fate_of(&change)?);
+        }
+        Ok(Some(fates))
     }
 
     fn fate_of(&self, change: &LoggedChange) -> Result<Fate, StoreError> {

@@ -25,6 +25,14 @@ const WHAT: &str = "a message of a repair";
 const ANSWER_BYTES: usize = 1 << 20;
 /// What an entry that is read counts beside its key and value.
 const ENTRY_BYTES: usize = 64;
+/// The bounds of a span are shortened to this length. An engine refuses longer keys, and none of
+/// them is a user's.
+const BOUND_BYTES_MAX: usize = KEY_BYTES_MAX + 16;
+
+// The tags of a `Question`.
+const TAG_VERSIONS: u8 = 0;
+const TAG_KEYS: u8 = 1;
+const TAG_CHANGES: u8 = 2;
 
 /// The reply of a store to a question.
 #[doc(hidden)]
@@ -39,6 +47,7 @@ pub enum RepairAnswer {
     Lacking,
 }
 
+/// What a store asks for. `known` has the [`fingerprint`] of each entry that it has itself.
 #[derive(Clone, Debug)]
 pub(super) enum Question {
     /// Versions by their positions, as of the asker's revision.
@@ -64,7 +73,7 @@ pub(super) struct Answer {
     pub changes: Vec<(CopiedChange, Option<Position>)>,
     /// Where the answer ends, if that is before the end of the question's span.
     pub next: Option<Bytes>,
-    /// The same for the keys of [`Question::Changes`].
+    /// Where the answered keys of [`Question::Changes`] end; `None` if they have no end.
     pub keys_end: Option<Bytes>,
 }
 
@@ -74,6 +83,7 @@ pub(super) fn fingerprint(key: &[u8], position: Position) -> u64 {
 }
 
 impl Wanted {
+    /// The space and the key of the entry that lacks the version.
     pub fn entry(&self) -> (Space, Bytes) {
         (self.space, if self.space == Space::Current { self.key.clone() } else { self.position.key() })
     }
@@ -84,7 +94,7 @@ impl Question {
         let mut out = Vec::new();
         let known: &[u64] = match self {
             Question::Versions(wanted) => {
-                out.push(0);
+                out.push(TAG_VERSIONS);
                 for Wanted { key, position, .. } in wanted {
                     put_bytes(&mut out, key);
                     position.put(&mut out);
@@ -92,7 +102,7 @@ impl Question {
                 &[]
             }
             Question::Keys { span, parts, known } => {
-                out.push(1);
+                out.push(TAG_KEYS);
                 put_span(&mut out, span);
                 put_varint(&mut out, parts.len() as u64);
                 for (revision, span) in parts {
@@ -102,7 +112,7 @@ impl Question {
                 known
             }
             Question::Changes { changes, keys, compacted, known } => {
-                out.push(2);
+                out.push(TAG_CHANGES);
                 put_span(&mut out, changes);
                 put_span(&mut out, keys);
                 put_signed(&mut out, *compacted);
@@ -115,42 +125,65 @@ impl Question {
 
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
-        let known =
-            |rest: Decoder| rest.rest().as_chunks().0.iter().copied().map(u64::from_le_bytes).collect();
-        // An engine refuses longer keys, and none of them is a user's.
-        let span = |decoder: &mut Decoder| Ok(decoder.span(WHAT)?.shortened(KEY_BYTES_MAX + 16));
-        Ok(match decoder.byte(WHAT)? {
-            0 => {
+        match decoder.byte(WHAT)? {
+            TAG_VERSIONS => {
                 let mut wanted = Vec::new();
                 while !decoder.is_empty() {
-                    let (key, position) = (decoder.bytes(WHAT)?, Position::take(&mut decoder, WHAT)?);
-                    wanted.extend((key.len() <= KEY_BYTES_MAX).then_some(Wanted {
-                        space: Space::Log,
-                        key,
-                        position,
-                    }));
+                    let key = decoder.bytes(WHAT)?;
+                    let position = Position::take(&mut decoder, WHAT)?;
+                    if key.len() <= KEY_BYTES_MAX {
+                        wanted.push(Wanted { space: Space::Log, key, position });
+                    }
                 }
-                Question::Versions(wanted)
+                Ok(Question::Versions(wanted))
             }
-            1 => {
-                let (whole, count) = (span(&mut decoder)?, decoder.varint(WHAT)?);
-                let parts = (0..count).map(|_| Ok((decoder.signed(WHAT)?, span(&mut decoder)?)));
-                Question::Keys { span: whole, parts: parts.collect::<Result<_, _>>()?, known: known(decoder) }
+            TAG_KEYS => {
+                let span = take_span(&mut decoder)?;
+                let count = decoder.varint(WHAT)?;
+                let mut parts = Vec::new();
+                for _ in 0..count {
+                    let revision = decoder.signed(WHAT)?;
+                    parts.push((revision, take_span(&mut decoder)?));
+                }
+                Ok(Question::Keys { span, parts, known: take_fingerprints(decoder) })
             }
-            2 => {
-                let (changes, keys) = (span(&mut decoder)?, span(&mut decoder)?);
-                Question::Changes { changes, keys, compacted: decoder.signed(WHAT)?, known: known(decoder) }
+            TAG_CHANGES => {
+                let changes = take_span(&mut decoder)?;
+                let keys = take_span(&mut decoder)?;
+                let compacted = decoder.signed(WHAT)?;
+                Ok(Question::Changes { changes, keys, compacted, known: take_fingerprints(decoder) })
             }
-            tag => return Err(DecodeError::UnknownTag { what: WHAT, tag }),
-        })
+            tag => Err(DecodeError::UnknownTag { what: WHAT, tag }),
+        }
     }
+}
+
+fn take_span(decoder: &mut Decoder) -> Result<Span, DecodeError> {
+    Ok(decoder.span(WHAT)?.shortened(BOUND_BYTES_MAX))
+}
+
+/// Reads the rest of a question.
+fn take_fingerprints(decoder: Decoder) -> Vec<u64> {
+    let rest = decoder.rest();
+    let (fingerprints, _) = rest.as_chunks();
+    fingerprints.iter().copied().map(u64::from_le_bytes).collect()
+}
+
+/// The part of a span before `end`; `None` if that is empty.
+fn part_before(span: &Span, end: Option<Bytes>) -> Option<Span> {
+    let part = span.intersection(&Span { start: Bytes::new(), end });
+    if part.is_empty() { None } else { Some(part) }
 }
 
 impl Answer {
     /// The beginning of a span that the answer is for; `None` if that is empty.
     pub fn covered(&self, span: &Span) -> Option<Span> {
-        Some(span.intersection(&Span { start: Bytes::new(), end: self.next.clone() }))
-            .filter(|it| !it.is_empty())
+        part_before(span, self.next.clone())
+    }
+
+    /// As [`Answer::covered`], for the keys of [`Question::Changes`].
+    pub fn covered_keys(&self, keys: &Span) -> Option<Span> {
+        part_before(keys, self.keys_end.clone())
     }
 
     fn encode(&self) -> Bytes {
@@ -161,19 +194,25 @@ impl Answer {
         for (CopiedChange { key, position, version }, previous) in &self.changes {
             out.extend([u8::from(version.is_some()), u8::from(previous.is_some())]);
             put_change(&mut out, key, *position, version.as_ref());
-            previous.iter().for_each(|previous| previous.put(&mut out));
+            if let Some(previous) = previous {
+                previous.put(&mut out);
+            }
         }
         with_checksum(out)
     }
 
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
-        let (next, keys_end, mut changes) = (decoder.span(WHAT)?.end, decoder.span(WHAT)?.end, Vec::new());
+        let next = decoder.span(WHAT)?.end;
+        let keys_end = decoder.span(WHAT)?.end;
+        let mut changes = Vec::new();
         while !decoder.is_empty() {
-            let (has_version, has_previous) = (decoder.flag(WHAT)?, decoder.flag(WHAT)?);
-            let (key, position) = (decoder.bytes(WHAT)?, Position::take(&mut decoder, WHAT)?);
-            let version = has_version.then(|| take_version(&mut decoder, position)).transpose()?;
-            let previous = has_previous.then(|| Position::take(&mut decoder, WHAT)).transpose()?;
+            let has_version = decoder.flag(WHAT)?;
+            let has_previous = decoder.flag(WHAT)?;
+            let key = decoder.bytes(WHAT)?;
+            let position = Position::take(&mut decoder, WHAT)?;
+            let version = if has_version { Some(take_version(&mut decoder, position)?) } else { None };
+            let previous = if has_previous { Some(Position::take(&mut decoder, WHAT)?) } else { None };
             if key.len() > KEY_BYTES_MAX {
                 return Err(DecodeError::OutOfRange { what: WHAT });
             }
@@ -188,39 +227,44 @@ impl<S: Reader> View<S> {
     /// the keys of `held`. The answer has about a megabyte at most, or one more version.
     #[doc(hidden)]
     pub fn answer_repair(&self, question: &Bytes, held: &[Span]) -> RepairAnswer {
-        let own =
-            |span: &Span| held.iter().find(|held| held.contains(&span.start)).map(|it| it.intersection(span));
+        let Ok(question) = Question::decode(question) else { return RepairAnswer::Lacking };
         let revision = self.state.revision;
-        let answer = match Question::decode(question) {
-            Ok(Question::Versions(wanted)) => match self.find_versions(&wanted) {
-                None if wanted.iter().any(|it| it.position.main > revision) => return RepairAnswer::Later,
-                answer => answer,
-            },
-            Ok(Question::Keys { parts, .. }) if parts.iter().any(|(at, _)| *at > revision) => {
-                return RepairAnswer::Later;
+        let answer = match question {
+            Question::Versions(wanted) => {
+                let answer = self.find_versions(&wanted);
+                if answer.is_none() && wanted.iter().any(|wanted| wanted.position.main > revision) {
+                    return RepairAnswer::Later;
+                }
+                answer
             }
-            Ok(Question::Keys { span, parts, known }) => {
-                let find = |own| self.find_keys(own, &parts, &known.into_iter().collect());
-                own(&span).map(find).filter(|answer| answer.covered(&span).is_some())
+            Question::Keys { span, parts, known } => {
+                if parts.iter().any(|(at, _)| *at > revision) {
+                    return RepairAnswer::Later;
+                }
+                let Some(own) = held_beginning(&span, held) else { return RepairAnswer::Lacking };
+                let answer = self.find_keys(own, &parts, &known.into_iter().collect());
+                answer.covered(&span).is_some().then_some(answer)
             }
-            Ok(Question::Changes { changes, keys, compacted, known }) => {
+            Question::Changes { changes, keys, compacted, known } => {
                 let from = revision_of(&changes.start);
                 let complete = self.tombstones.first_overlapping(&keys, from).unwrap_or(revision + 1);
                 if changes.end.as_ref().is_none_or(|end| *end > Position { main: complete, sub: 0 }.key()) {
                     return RepairAnswer::Later;
                 }
-                let has_history =
-                    |own: &Span| self.oldest_revision(own).is_ok_and(|oldest| oldest <= compacted);
-                let find = |own| self.find_changes(changes.clone(), own, &known.into_iter().collect());
-                own(&keys).filter(has_history).map(find).filter(|answer| answer.covered(&changes).is_some())
+                let Some(own) = held_beginning(&keys, held) else { return RepairAnswer::Lacking };
+                let has_history = self.oldest_revision(&own).is_ok_and(|oldest| oldest <= compacted);
+                if !has_history {
+                    return RepairAnswer::Lacking;
+                }
+                let answer = self.find_changes(changes.clone(), own, &known.into_iter().collect());
+                answer.covered(&changes).is_some().then_some(answer)
             }
-            Err(_) => None,
         };
         answer.map_or(RepairAnswer::Lacking, |answer| RepairAnswer::Found(answer.encode()))
     }
 
-    /// The same for an original of the store that asks, which will never have later revisions. It
-    /// answers no question about keys (`repair_originals.rs`).
+    /// As [`View::answer_repair`], for an original of the store that asks, which will never have
+    /// later revisions. It answers no question about keys (`repair_originals.rs`).
     pub(super) fn answer_as_original(&self, question: &Question) -> Option<Answer> {
         match question {
             Question::Versions(wanted) => self.find_versions(wanted),
@@ -236,13 +280,15 @@ impl<S: Reader> View<S> {
                 let mut answer =
                     self.find_changes(within.clone(), keys.clone(), &known.iter().copied().collect());
                 answer.next = answer.next.or(within.end);
-                answer.covered(changes).map(|_| answer)
+                answer.covered(changes).is_some().then_some(answer)
             }
         }
     }
 
     fn find_versions(&self, wanted: &[Wanted]) -> Option<Answer> {
-        let (mut answer, mut bytes, mut seen) = (Answer::default(), 0, BTreeSet::new());
+        let mut answer = Answer::default();
+        let mut bytes = 0;
+        let mut seen = BTreeSet::new();
         for Wanted { key, position, .. } in wanted {
             if bytes < ANSWER_BYTES
                 && !seen.contains(position)
@@ -250,21 +296,24 @@ impl<S: Reader> View<S> {
             {
                 seen.insert(*position);
                 bytes += version.value.len();
-                answer.changes.push((
-                    CopiedChange { key: Bytes::new(), position: *position, version: Some(version) },
-                    None,
-                ));
+                let change = CopiedChange { key: Bytes::new(), position: *position, version: Some(version) };
+                answer.changes.push((change, None));
             }
         }
-        Some(answer).filter(|answer| !answer.changes.is_empty())
+        if answer.changes.is_empty() { None } else { Some(answer) }
     }
 
     /// A version from any entry that has it and can be read. `key` may be empty.
     fn version_by_position(&self, key: &[u8], position: Position) -> Option<Version> {
         let reader = &self.snapshot;
         let superseded = |in_past| superseded_version(reader, VersionPointer { position, in_past }).ok();
-        let newest = || newest_version(reader, key).ok()?.filter(|version| version.position == position);
-        superseded(true).or_else(|| superseded(false)).or_else(|| (!key.is_empty()).then(newest)?)
+        if let Some(version) = superseded(true).or_else(|| superseded(false)) {
+            return Some(version);
+        }
+        if key.is_empty() {
+            return None;
+        }
+        newest_version(reader, key).ok()?.filter(|version| version.position == position)
     }
 
     fn find_keys(&self, mut span: Span, parts: &[(Revision, Span)], known: &BTreeSet<u64>) -> Answer {
@@ -272,38 +321,62 @@ impl<S: Reader> View<S> {
         for (revision, part) in parts {
             let part = part.intersection(&span);
             // Whatever fails, the keys before this one are complete.
-            let (mut next, mut bytes) = (part.start.clone(), 0);
+            let mut next = part.start.clone();
             let read = self.read_retained(std::slice::from_ref(&part), *revision, |_| {
-                self.live().without_values(|reader| {
-                    for entry in keys_with_versions_at(reader, &part, *revision) {
-                        let (key, head) = entry?;
-                        let position = head.map(|head| head.position).filter(|_| !found.contains_key(&key));
-                        if let Some(position) = position {
-                            let is_known = known.contains(&fingerprint(&key, position));
-                            let version = (!is_known).then(|| self.version_by_position(&key, position));
-                            let Some(version) = version.map_or(Some(None), |it| it.map(Some)) else {
-                                return Ok(false);
-                            };
-                            bytes += version.as_ref().map_or(0, |version| version.value.len());
-                            found.insert(key.clone(), version);
-                        }
-                        (next, bytes) = (successor(&key), bytes + ENTRY_BYTES + key.len());
-                        if bytes >= ANSWER_BYTES {
-                            return Ok(false);
-                        }
-                    }
-                    Ok(true)
-                })
+                self.read_keys(&part, *revision, known, &mut found, &mut next)
             });
             if !part.is_empty() && read != Ok(true) {
                 span.end = Some(next);
             }
         }
-        let change = |(key, version): (Bytes, Option<Version>)| {
-            let version = version.filter(|_| span.contains(&key))?;
-            Some((CopiedChange { key, position: version.position, version: Some(version) }, None))
-        };
-        Answer { changes: found.into_iter().filter_map(change).collect(), next: span.end, keys_end: None }
+
+        let mut changes = Vec::new();
+        for (key, version) in found {
+            if let Some(version) = version
+                && span.contains(&key)
+            {
+                changes
+                    .push((CopiedChange { key, position: version.position, version: Some(version) }, None));
+            }
+        }
+        Answer { changes, next: span.end, keys_end: None }
+    }
+
+    /// Adds the versions that the keys of `part` had at a revision to `found`, where `None` stands
+    /// for one that the asker has. Moves `next` behind each key. Returns whether it has read all.
+    fn read_keys(
+        &self,
+        part: &Span,
+        revision: Revision,
+        known: &BTreeSet<u64>,
+        found: &mut BTreeMap<Bytes, Option<Version>>,
+        next: &mut Bytes,
+    ) -> Result<bool, StoreError> {
+        self.live().without_values(|reader| {
+            let mut bytes = 0;
+            for entry in keys_with_versions_at(reader, part, revision) {
+                let (key, head) = entry?;
+                if let Some(Version { position, .. }) = head
+                    && !found.contains_key(&key)
+                {
+                    if known.contains(&fingerprint(&key, position)) {
+                        found.insert(key.clone(), None);
+                    } else if let Some(version) = self.version_by_position(&key, position) {
+                        bytes += version.value.len();
+                        found.insert(key.clone(), Some(version));
+                    } else {
+                        return Ok(false);
+                    }
+                }
+
+                *next = successor(&key);
+                bytes += ENTRY_BYTES + key.len();
+                if bytes >= ANSWER_BYTES {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        })
     }
 
     fn find_changes(&self, changes: Span, keys: Span, known: &BTreeSet<u64>) -> Answer {
@@ -313,6 +386,7 @@ impl<S: Reader> View<S> {
         Answer { keys_end: keys.end, ..answer }
     }
 
+    /// Adds the changes that the asker lacks to `answer`, and moves its end behind each one.
     fn read_changes(
         &self,
         changes: Span,
@@ -366,6 +440,12 @@ impl<S: Reader> View<S> {
             Question::Keys { .. } => false,
         }
     }
+}
+
+/// The beginning of a span, as far as one of the spans of `held` has it.
+fn held_beginning(span: &Span, held: &[Span]) -> Option<Span> {
+    let own = held.iter().find(|own| own.contains(&span.start))?;
+    Some(own.intersection(span))
 }
 
 #[cfg(test)]

@@ -57,7 +57,9 @@ impl<K: Kv> Store<K> {
         let mut deletions = Deletions::default();
         for records in Deletions::records_for(span) {
             let records = self.overlay.resident_entries(Space::Meta, records)?;
-            records.into_iter().try_for_each(|record| deletions.add(record))?;
+            for record in records {
+                deletions.add(record)?;
+            }
         }
         Ok(deletions)
     }
@@ -74,17 +76,20 @@ impl<K: Kv> Store<K> {
                 }
                 break;
             };
+
             let is_in_gap = limit_to_one_side(&mut span, &original.snapshot.gaps);
             let Some(versions) = read_beginning::<K>(&original.snapshot.inner, &mut span) else { break };
             for (key, version) in versions {
                 let is_deleted = deletions.contains(&key, &version);
-                found.entry(key).or_insert((!is_deleted).then_some(version));
+                // A newer original decides, also if its version was deleted.
+                found.entry(key).or_insert(if is_deleted { None } else { Some(version) });
             }
             is_complete = !is_in_gap;
             if is_complete || add_deletions(&original.snapshot.inner, &span, &mut deletions).is_err() {
                 break;
             }
         }
+
         let mut versions = Vec::new();
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
             let Some(version) = version else { continue };
@@ -104,6 +109,7 @@ impl<K: Kv> Store<K> {
         Ok(deletion.map_err(damaged(Space::Current))?.is_some())
     }
 
+    /// The original of this age, where 0 is the newest; `None` if it cannot be used.
     pub(super) fn original(&self, age: usize) -> Option<View<K::Snapshot>> {
         let view = View::of(self.overlay.engine.original(age)?).ok()?;
         // A salvage may have left out the newest tables.
@@ -125,12 +131,13 @@ fn limit_to_one_side(span: &mut Span, gaps: &Gaps) -> bool {
 /// Reads the versions at the beginning of a span, and shortens it to what was read. `None` if the
 /// beginning cannot be read. Then the span is shortened to the part that is skipped.
 fn read_beginning<K: Kv>(original: &K::Snapshot, span: &mut Span) -> Option<Vec<(Bytes, Version)>> {
-    read_versions(original, span).or_else(|| {
-        // The error may be that of a later block of another table.
-        let end = K::next_block(original, Space::Current, &span.start);
-        *span = span.intersection(&Span { start: Bytes::new(), end });
-        read_versions(original, span)
-    })
+    if let Some(versions) = read_versions(original, span) {
+        return Some(versions);
+    }
+    // The error may be that of a later block of another table.
+    let end = K::next_block(original, Space::Current, &span.start);
+    *span = span.intersection(&Span { start: Bytes::new(), end });
+    read_versions(original, span)
 }
 
 fn read_versions(original: &impl Reader, span: &mut Span) -> Option<Vec<(Bytes, Version)>> {
@@ -138,7 +145,8 @@ fn read_versions(original: &impl Reader, span: &mut Span) -> Option<Vec<(Bytes, 
     let mut bytes = 0;
     for entry in original.scan_heads(Space::Current, span.clone(), Direction::Forward) {
         let Ok((key, _)) = entry else {
-            span.end = Some(successor(&versions.last()?.0));
+            let (last, _) = versions.last()?;
+            span.end = Some(successor(last));
             break;
         };
         if versions.len() == STEP_KEYS || bytes >= STEP_BYTES {

@@ -12,6 +12,7 @@ use crate::kv::{Space, Span};
 pub(super) struct Repair {
     /// The keys that the store had at the last step.
     pub held: Vec<Span>,
+    /// The open question. No other step is taken until it is answered or postponed.
     pub asked: Option<Question>,
     /// The last damaged value that was tried.
     pub last_value: Option<(Space, Bytes)>,
@@ -30,8 +31,9 @@ pub(super) struct Repair {
     /// The next key of the walk over `Current` for the attachments.
     pub next_attached: Bytes,
     pub walk: Option<Walk>,
-    /// The next key to look for in the originals, and whether all gaps have been tried.
+    /// The next key to look for in the originals.
     pub next_original: Bytes,
+    /// Whether they have been tried for all gaps.
     pub has_read_originals: bool,
     pub search: Option<PointerSearch>,
     /// Whether the last walk could not look for orphans.
@@ -43,6 +45,7 @@ pub(super) struct Repair {
 pub(super) struct PointerSearch {
     /// The entries to which no pointer has been found yet.
     pub unused: BTreeSet<(Space, Bytes)>,
+    /// The key of `Log` at which the next step begins.
     pub next: Bytes,
 }
 
@@ -53,9 +56,11 @@ pub(super) struct Fill {
     pub gap: Gap,
     /// The revision from which the history was kept when the last question was asked.
     pub from: Revision,
-    /// The part of the gap from there on, and its next key for the first of `keys`.
+    /// The part of the gap from there on.
     pub changes: Span,
+    /// The next key of `changes` for the first of `keys`.
     pub next: Bytes,
+    /// The spans of keys whose changes are still to be fetched.
     pub keys: Vec<Span>,
 }
 
@@ -65,12 +70,14 @@ pub(super) struct Walk {
     pub gaps: Vec<Gap>,
     /// The revision from which the history will be whole. It never falls.
     pub from: Revision,
+    /// The key of `Log` at which the next step begins.
     pub next: Bytes,
     /// Where it continues if the question about its present step is postponed.
     pub after_step: Option<Bytes>,
     /// If only compacted history needs some versions of that question, the first revision whose
     /// history is whole without them.
     pub whole_from: Option<Revision>,
+    /// Whether `Log` had no gap when it began, and it has postponed no question.
     pub is_complete: bool,
     /// The next of the swept changes, among which it looks for orphans at its end.
     pub next_swept: Bytes,
@@ -108,7 +115,8 @@ impl Repair {
 
     /// Tries the originals again, unless that is under way.
     pub fn reread_originals(&mut self) {
-        if std::mem::take(&mut self.has_read_originals) {
+        if self.has_read_originals {
+            self.has_read_originals = false;
             self.next_original = Bytes::new();
         }
     }

@@ -29,15 +29,18 @@ impl<K: Kv> Store<K> {
         if !gaps.iter().any(|gap| self.repair.is_due(gap)) {
             return Ok(false);
         }
+
         let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
         let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
         // The history has a break before the `until` of a gap.
         let from = gaps.iter().map(|gap| gap.until).fold(self.kept_from()?, Revision::max);
         walk.from = walk.from.max(from);
+
         let rest = Span { start: walk.next.clone().max(revisions(walk.from, walk.from).start), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
-        let (mut wanted, mut next) = (Vec::new(), None);
+        let mut wanted = Vec::new();
+        let mut next = None;
         walk.whole_from = None;
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
             let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
@@ -56,14 +59,20 @@ impl<K: Kv> Store<K> {
                 break;
             }
         }
+
         match next {
             None if walk.is_complete => self.end_walk(walk, held)?,
             None => self.repair.postponed.extend(gaps),
             Some(next) => {
-                // After an answer the step is repeated, for what that has left out.
-                (walk.next, walk.after_step) =
-                    if wanted.is_empty() { (next, None) } else { (walk.next, Some(next)) };
-                self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+                if wanted.is_empty() {
+                    walk.next = next;
+                    walk.after_step = None;
+                    self.repair.asked = None;
+                } else {
+                    // After an answer the step is repeated, for what that has left out.
+                    walk.after_step = Some(next);
+                    self.repair.asked = Some(Question::Versions(wanted));
+                }
                 self.repair.walk = Some(walk);
             }
         }
@@ -78,10 +87,12 @@ impl<K: Kv> Store<K> {
         from: Revision,
     ) -> Result<Option<Wanted>, StoreError> {
         let Some(pointer) = change.previous else { return Ok(None) };
-        let (milestone, at) = (milestone_key(&change.key, change.position), pointer.position.key());
+        let milestone = milestone_key(&change.key, change.position);
+        let at = pointer.position.key();
         if change.milestone && self.overlay.gaps.contains(Space::Milestone, &milestone) {
             self.overlay.put(Space::Milestone, milestone, pointer.encode_milestone());
         }
+
         let space = if pointer.in_past { Space::Past } else { Space::Log };
         let is_needed = change.position.main > from || revision_of(&at) == change.position.main;
         let is_missing = is_needed
@@ -97,6 +108,7 @@ impl<K: Kv> Store<K> {
     fn end_walk(&mut self, mut walk: Walk, held: &[Span]) -> Result<(), StoreError> {
         // The walk has restored nothing that only earlier history needs, so no hold can use that.
         self.record_base(&Span::ALL, walk.from)?;
+
         // Other gaps hide the versions at that revision. They would also put off the count
         // that has to follow the removal.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
@@ -104,7 +116,9 @@ impl<K: Kv> Store<K> {
         if !self.repair.has_orphans && self.remove_orphans(&mut walk, held)? {
             self.repair.walk = Some(walk);
         } else {
-            walk.gaps.iter().for_each(|gap| self.overlay.gaps.close(gap.space, &gap.span));
+            for gap in &walk.gaps {
+                self.overlay.gaps.close(gap.space, &gap.span);
+            }
         }
         Ok(())
     }
@@ -132,7 +146,8 @@ impl<K: Kv> Store<K> {
                 continue;
             }
             let found = self.overlay.live().without_values(|reader| version_at(reader, &key, walk.from));
-            if found.is_ok_and(|found| found.is_none_or(|version| version.position != position)) {
+            let is_orphan = found.is_ok_and(|found| found.is_none_or(|version| version.position != position));
+            if is_orphan {
                 self.overlay.remove(Space::Log, Bytes::copy_from_slice(&log_key));
             }
         }

@@ -70,6 +70,7 @@ impl<K: Kv> Store<K> {
         let mut bases = bases(&self.overlay)?;
         bases.retain(|(known, _)| !span.covers(known));
         bases.push((span.clone(), base));
+
         let mut out = Vec::new();
         for (span, base) in bases.iter().filter(|(_, base)| *base > self.state.oldest()) {
             put_span(&mut out, span);
@@ -123,17 +124,22 @@ impl<S: Reader> View<S> {
         from: Revision,
         read: impl FnOnce(Revision) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let (oldest, compacted) = (self.oldest_revision_of(spans)?, self.state.compacted);
+        let oldest = self.oldest_revision_of(spans)?;
+        let compacted = self.state.compacted;
         let gone = StoreError::Compacted { requested: from, compacted };
         if from < oldest {
             return Err(gone);
         }
         // Without a hold, a range tombstone drops compacted versions ahead of the sweep.
-        let error = |error| if from < compacted && is_missing(&error) { gone } else { error };
-        read(oldest).map_err(error).map_err(|error| as_damage(error, &self.snapshot.gaps))
+        let result = match read(oldest) {
+            Err(error) if from < compacted && is_missing(&error) => Err(gone),
+            result => result,
+        };
+        result.map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 }
 
+/// The spans that have no history below a revision, each with that revision.
 fn bases(reader: &impl Reader) -> Result<Vec<(Span, Revision)>, StoreError> {
     let mut decoder = Decoder::new(reader.get(Space::Meta, &BASES_KEY)?.unwrap_or_default());
     let mut bases = Vec::new();

@@ -13,7 +13,7 @@ use super::{
     copy::CopiedChange,
     gaps::{GAPS_KEY, Gap, revision_of, revisions},
     import::COMPACTED_VERSION,
-    key_counts::restore_first_fence,
+    key_counts::{CountChange, restore_first_fence},
     record::{Lease, LoggedChange, Position, Version, damaged, lease_key, meta_key},
     state::{STATE_KEY, State, load_state},
     versions::{is_missing, newest_version, superseded_version, written_version},
@@ -40,11 +40,8 @@ impl<K: Kv> Store<K> {
         let (state, tombstones) = load_state(&engine)?;
         if state.has_gaps && engine.get(Space::Meta, &GAPS_KEY)?.is_none() {
             let mut batch = Batch::default();
-            batch.push(
-                Space::Meta,
-                STATE_KEY,
-                Some(State { has_gaps: false, ..state }.encode_with(&tombstones)),
-            );
+            let without_gaps = State { has_gaps: false, ..state };
+            batch.push(Space::Meta, STATE_KEY, Some(without_gaps.encode_with(&tombstones)));
             engine.write(batch)?;
         }
         Self::open(engine)
@@ -58,16 +55,22 @@ impl<K: Kv> Store<K> {
     /// When the engine fails.
     #[doc(hidden)]
     pub fn reconcile(&mut self, lost: &[(Space, Span)]) -> Result<(bool, Vec<String>), StoreError> {
-        let (reader, mut leases) = (self.overlay.engine.snapshot(), BTreeSet::new());
+        let reader = self.overlay.engine.snapshot();
+        let mut leases = BTreeSet::new();
         let last = reader.scan_heads(Space::Log, Span::ALL, Direction::Backward).next().transpose()?;
         let mut newest = last.map_or(0, |(key, _)| revision_of(&key));
         for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
-            let head = Version::decode_current(entry?.1.bytes).map_err(damaged(Space::Current))?;
+            let (_, head) = entry?;
+            let head = Version::decode_current(head.bytes).map_err(damaged(Space::Current))?;
             newest = newest.max(head.position.main);
-            leases.extend(Some(head.lease).filter(|id| *id != 0));
+            if head.lease != 0 {
+                leases.insert(head.lease);
+            }
         }
+
         let has_fitted = newest <= self.state.revision;
         self.state.revision = self.state.revision.max(newest);
+
         let mut words = Vec::new();
         for (_, span) in lost.iter().filter(|(space, _)| *space == Space::Current) {
             let keys = Gap { space: Space::Current, span: span.clone(), until: 0 }.describe();
@@ -76,6 +79,7 @@ impl<K: Kv> Store<K> {
         if lost.iter().any(|(space, _)| [Space::Lease, Space::LeaseKey, Space::Meta].contains(space)) {
             words.push(LOST_STATE.to_owned());
         }
+
         leases.retain(|id| matches!(reader.get(Space::Lease, &lease_key(*id)), Ok(None)));
         for id in &leases {
             let lease = Lease { ttl_seconds: LOST_TTL_SECONDS, remaining_seconds: None };
@@ -87,10 +91,12 @@ impl<K: Kv> Store<K> {
                 leases.len()
             ));
         }
+
         if lost.iter().any(|(space, _)| ![Space::Lease, Space::LeaseKey, Space::Count].contains(space)) {
             self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
         }
-        self.flush().map(|()| (has_fitted, words))
+        self.flush()?;
+        Ok((has_fitted, words))
     }
 }
 
@@ -105,12 +111,15 @@ impl<S: Reader> View<S> {
         if !self.tombstones.is_empty() {
             return Err(StoreError::Snapshot("a large deletion is under way; try again".to_owned()));
         }
+
         let (compacted, mut lost) = self.find_losses()?;
         let mut target = Target { store: Store::open(engine)?, bytes: 0 };
         let state = &mut target.store.state;
-        (state.applied_index, state.compacted) = (self.state.applied_index, compacted);
+        state.applied_index = self.state.applied_index;
+        state.compacted = compacted;
         state.revision = self.state.revision.max(compacted);
         state.swept = Position { main: compacted + 1, sub: 0 };
+
         let reader = &self.snapshot.inner;
         for change in self.changes_from(compacted) {
             let change = change?;
@@ -118,14 +127,16 @@ impl<S: Reader> View<S> {
                 continue;
             }
             let is_base = |at: Position| at.main < compacted && change.position.main > compacted;
-            if let Some(pointer) =
-                change.previous.filter(|it| *it != COMPACTED_VERSION && is_base(it.position))
+            if let Some(pointer) = change.previous
+                && pointer != COMPACTED_VERSION
+                && is_base(pointer.position)
             {
                 target.add(&change.key, pointer.position, Some(superseded_version(reader, pointer)?))?;
             }
-            let version = (!change.deleted).then(|| any_copy(reader, &change)).transpose()?;
+            let version = if change.deleted { None } else { Some(any_copy(reader, &change)?) };
             target.add(&change.key, change.position, version)?;
         }
+
         for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
             let (key, head) = entry?;
             let position = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
@@ -137,9 +148,12 @@ impl<S: Reader> View<S> {
                     let version = Version::decode_current(entry).map_err(damaged(Space::Current))?;
                     target.add(&key, position, Some(version))?;
                 }
-                None => _ = lost.insert(key),
+                None => {
+                    lost.insert(key);
+                }
             }
         }
+
         let mut store = target.store;
         for (space, span) in [(Space::Lease, Span::ALL), (Space::Meta, Span::prefix(meta_key(&[])))] {
             for entry in reader.scan(space, span, Direction::Forward) {
@@ -148,19 +162,20 @@ impl<S: Reader> View<S> {
             }
         }
         store.restart_count()?;
-        let gaps = self.snapshot.gaps.of(Space::Current).map(|gap| format!("some of {}", gap.describe()));
-        let history =
-            (compacted > self.state.compacted).then(|| format!("the history before revision {compacted}"));
-        Ok((
-            store,
-            lost.iter().map(|key| describe_value(Space::Current, key)).chain(gaps).chain(history).collect(),
-        ))
+
+        let mut words = Vec::from_iter(lost.iter().map(|key| describe_value(Space::Current, key)));
+        words.extend(self.snapshot.gaps.of(Space::Current).map(|gap| format!("some of {}", gap.describe())));
+        if compacted > self.state.compacted {
+            words.push(format!("the history before revision {compacted}"));
+        }
+        Ok((store, words))
     }
 
     /// The revision from which the history is whole, and the keys whose newest change is lost.
     fn find_losses(&self) -> Result<(Revision, BTreeSet<Bytes>), StoreError> {
         let ends = self.snapshot.gaps.of(Space::Log).filter_map(|gap| gap.span.end.as_ref());
         let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
+
         let reader = &self.snapshot.inner;
         let mut lost_at = BTreeMap::new();
         for change in self.changes_from(whole_from) {
@@ -179,16 +194,19 @@ impl<S: Reader> View<S> {
                 lost_at.insert(Bytes::copy_from_slice(&change.key), main);
             }
         }
+
         let mut lost = BTreeSet::new();
         for (key, main) in lost_at {
             // The deletion of a lost key leaves no event. Then only history is missing.
-            if main < self.state.revision && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None))
-            {
+            let is_deleted = main < self.state.revision
+                && matches!(self.snapshot.get_head(Space::Current, &key), Ok(None));
+            if is_deleted {
                 whole_from = whole_from.max(main + 1);
             } else {
                 lost.insert(key);
             }
         }
+
         // Keys were given up and deleted until then, which their history does not show.
         let given_up = self.snapshot.gaps.of(Space::Milestone).map(|gap| gap.until.min(self.state.revision));
         Ok((given_up.fold(whole_from, Revision::max), lost))
@@ -225,12 +243,19 @@ struct Target<K> {
 
 impl<K: Kv> Target<K> {
     fn add(&mut self, key: &[u8], position: Position, version: Option<Version>) -> Result<(), StoreError> {
-        let (key, store) = (Bytes::copy_from_slice(key), &mut self.store);
+        let key = Bytes::copy_from_slice(key);
+        let store = &mut self.store;
         self.bytes += CHANGE_BYTES + key.len() + version.as_ref().map_or(0, |version| version.value.len());
-        let decode = |entry: Bytes| Version::decode_current(entry.clone()).map(|version| (version, entry));
-        let previous =
-            store.overlay.newest(&key, true)?.map(decode).transpose().map_err(damaged(Space::Current))?;
-        let counted = (previous.is_some() != version.is_some()).then(|| (key.clone(), version.is_some()));
+
+        let previous = match store.overlay.newest(&key, true)? {
+            Some(entry) => {
+                let decoded = Version::decode_current(entry.clone()).map_err(damaged(Space::Current))?;
+                Some((decoded, entry))
+            }
+            None => None,
+        };
+        let changes_count = previous.is_some() != version.is_some();
+        let counted = changes_count.then(|| CountChange { key: key.clone(), is_created: version.is_some() });
         store.write_change(CopiedChange { key, position, version }, previous);
         store.counts.update(&mut store.overlay, counted.as_slice())?;
         if self.bytes >= BATCH_BYTES {

@@ -43,7 +43,8 @@ impl<S: Reader> View<S> {
     /// When the store cannot be read.
     pub fn cut_keys(&self, span: &Span, pieces: usize) -> Result<Vec<Bytes>, StoreError> {
         let census = self.census(span, Vec::new())?;
-        let (mut cuts, first) = (census.quantiles(span, pieces), census.sampled(span).first());
+        let mut cuts = census.quantiles(span, pieces);
+        let first = census.sampled(span).first();
         cuts.dedup();
         cuts.retain(|cut| first.is_some_and(|(first, _)| first < cut));
         Ok(cuts)
@@ -58,11 +59,11 @@ impl<S: Reader> View<S> {
     /// # Panics
     /// If `starts` do not ascend.
     pub fn census(&self, span: &Span, starts: Vec<Bytes>) -> Result<Census, StoreError> {
-        let (mut census, mut cursor) = (Census::new(starts), Cursor::default());
+        let mut census = Census::new(starts);
+        let mut cursor = Cursor::default();
         while !cursor.is_done() {
-            count(&self.snapshot, &self.state, span, &mut cursor, usize::MAX, &mut |key, bytes| {
-                census.add(key, bytes);
-            })?;
+            let mut add = |key: &[u8], bytes| census.add(key, bytes);
+            count(&self.snapshot, &self.state, span, &mut cursor, usize::MAX, &mut add)?;
         }
         Ok(census.finish())
     }
@@ -114,7 +115,8 @@ impl<K: Kv> Store<K> {
         let Some((recount, census)) = &mut self.sizing.census else { return Ok(None) };
         if let Err(error) = recount.advance(entries_max, &mut |key, bytes| census.add(key, bytes)) {
             // Its snapshot keeps any damage, whatever is repaired.
-            return self.count_spans(self.counted_starts().to_vec()).and(Err(error));
+            self.count_spans(self.counted_starts().to_vec())?;
+            return Err(error);
         }
         let done = self.sizing.census.take_if(|(recount, _)| recount.is_done());
         let Some((_, census)) = done else { return Ok(None) };

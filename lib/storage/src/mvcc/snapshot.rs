@@ -51,6 +51,8 @@ use crate::kv::{Batch, Direction, Entry, Kv, Reader, Space, Span, Staging, succe
 const VERSION: u8 = 1;
 /// The first byte of a chunk of the shared state, which older programs refuse as a newer version.
 const VERSION_SHARED: u8 = 2;
+/// What an entry of a chunk takes beside its key and value, at most: its space and two lengths.
+const ENTRY_OVERHEAD_BYTES: usize = 12;
 
 /// The position of a chunk in a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +64,7 @@ pub struct SnapshotCursor {
 }
 
 impl SnapshotCursor {
-    /// The binary form.
+    /// The binary form, which [`SnapshotCursor::decode`] reads.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         put_varint(&mut out, self.chunk);
@@ -134,6 +136,7 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
         put_varint(&mut out, cursor.chunk);
+        // The flag of the last chunk is set when the entries have ended.
         let last_flag_at = out.len();
         out.push(0);
         let mut after = cursor.after.clone();
@@ -147,12 +150,13 @@ impl<S: Reader> View<S> {
                     continue;
                 }
                 self.check_revisions(space, &key, &value)?;
-                // 12: space and lengths. A chunk has at least one entry, or the transfer would not
-                // progress.
-                if entries > 0 && out.len() + key.len() + value.len() + 12 + CHECKSUM_BYTES > bytes_max {
+                let bytes = out.len() + key.len() + value.len() + ENTRY_OVERHEAD_BYTES + CHECKSUM_BYTES;
+                // A chunk has at least one entry, or the transfer would not progress.
+                if entries > 0 && bytes > bytes_max {
                     let next = SnapshotCursor { chunk: cursor.chunk + 1, after };
                     return Ok(SnapshotChunk { bytes: with_checksum(out), next: Some(next) });
                 }
+
                 out.push(space as u8);
                 put_bytes(&mut out, &key);
                 put_bytes(&mut out, &value);
@@ -174,7 +178,8 @@ impl<S: Reader> View<S> {
             }
             _ => None,
         };
-        let (newest, name) = (self.state.revision, space.name());
+        let newest = self.state.revision;
+        let name = space.name();
         match found.filter(|found| *found > newest) {
             None => Ok(()),
             Some(found) => Err(StoreError::Engine(format!(
@@ -203,7 +208,7 @@ impl ChunkSummary {
     pub fn of(chunk: &Bytes) -> Result<Self, StoreError> {
         let content = ChunkContent::decode(chunk).map_err(|error| StoreError::Snapshot(error.to_string()))?;
         let entries = content.entries.len() as u64;
-        Ok(Self { revision: content.state.0.revision, entries, is_last: content.last })
+        Ok(Self { revision: content.source.state.revision, entries, is_last: content.last })
     }
 
     /// The compacted revision of a chunk's store.
@@ -212,15 +217,15 @@ impl ChunkSummary {
     /// When the chunk is damaged.
     pub fn compacted(chunk: &Bytes) -> Result<Revision, StoreError> {
         let content = ChunkContent::decode(chunk).map_err(|error| StoreError::Snapshot(error.to_string()))?;
-        Ok(content.state.0.compacted)
+        Ok(content.source.state.compacted)
     }
 }
 
 /// Receives the chunks of a snapshot into a new store.
 pub struct Installer<T> {
     staged: T,
-    /// Identifies the snapshot.
-    state: Option<(State, RangeTombstones)>,
+    /// Identifies the snapshot; `None` before the first chunk.
+    source: Option<Source>,
     cursor: SnapshotCursor,
     complete: bool,
     is_shared: bool,
@@ -229,8 +234,8 @@ pub struct Installer<T> {
 impl<T: Staging> Installer<T> {
     /// An installer of content that did not come in chunks.
     pub(super) fn complete(staged: T, state: State) -> Self {
-        let state = Some((state, RangeTombstones::default()));
-        Self { staged, state, cursor: SnapshotCursor::default(), complete: true, is_shared: false }
+        let source = Some(Source { state, tombstones: RangeTombstones::default() });
+        Self { staged, source, cursor: SnapshotCursor::default(), complete: true, is_shared: false }
     }
 
     /// Adds the next chunk; true if it was the last. A refused chunk changes nothing.
@@ -238,19 +243,23 @@ impl<T: Staging> Installer<T> {
         let refused = |error: DecodeError| StoreError::Snapshot(error.to_string());
         let contents = ChunkContent::decode(chunk).map_err(refused)?;
         if self.complete || contents.chunk != self.cursor.chunk {
-            let (found, expected) = (contents.chunk, self.cursor.chunk);
+            let found = contents.chunk;
+            let expected = self.cursor.chunk;
             return Err(StoreError::Snapshot(format!("expected chunk {expected}, found {found}")));
         }
-        let is_other = |state: &&_| **state != contents.state || self.is_shared != contents.is_shared;
-        if let Some((expected, _)) = self.state.as_ref().filter(is_other) {
-            let (expected, found) = (expected.applied_index, contents.state.0.applied_index);
+        if let Some(source) = &self.source
+            && (*source != contents.source || self.is_shared != contents.is_shared)
+        {
+            let expected = source.state.applied_index;
+            let found = contents.source.state.applied_index;
             return Err(StoreError::Snapshot(format!(
                 "expected another piece of the snapshot at {expected}, found one of a snapshot at {found}"
             )));
         }
+
         let mut batch = Batch::default();
         let mut last = self.cursor.after.clone();
-        for (space, key, value) in contents.entries {
+        for ChunkEntry { space, key, value } in contents.entries {
             if last.as_ref().is_some_and(|(before, at)| (*before, at) >= (space, &key)) {
                 return Err(StoreError::Snapshot("entries are out of order".to_owned()));
             }
@@ -258,8 +267,9 @@ impl<T: Staging> Installer<T> {
             // The chunk may be a slice of a large network buffer. Copies let the buffer be freed.
             batch.push(space, Bytes::copy_from_slice(&key), Some(Bytes::copy_from_slice(&value)));
         }
+
         self.staged.write(batch)?;
-        self.state = Some(contents.state);
+        self.source = Some(contents.source);
         self.cursor = SnapshotCursor { chunk: contents.chunk + 1, after: last };
         self.is_shared = contents.is_shared;
         self.complete = contents.last;
@@ -289,7 +299,7 @@ impl<K: Kv> Store<K> {
         let staged = self.overlay.engine.stage()?;
         Ok(Installer {
             staged,
-            state: None,
+            source: None,
             cursor: SnapshotCursor::default(),
             complete: false,
             is_shared: false,
@@ -324,12 +334,14 @@ impl<K: Kv> Store<K> {
         is_local: impl Fn(&[u8]) -> bool,
     ) -> Result<Revision, StoreError> {
         let state = self.check_installer(&installer, true)?;
-        let (have, found) = (self.state.revision, state.revision);
+        let have = self.state.revision;
+        let found = state.revision;
         if found < have || state.compacted < self.state.compacted {
             return Err(StoreError::Snapshot(format!(
                 "it is older, at revision {found}, than the store at {have}"
             )));
         }
+
         self.flush()?;
         self.overlay.begin(false);
         let resident = self.resident_view().snapshot;
@@ -343,13 +355,17 @@ impl<K: Kv> Store<K> {
                 self.overlay.sum_bytes -= entry_bytes;
             }
             for entry in installer.staged.scan(space, span, Direction::Forward) {
-                if let Some((key, value)) = Some(entry?).filter(is_shared) {
+                let entry = entry?;
+                if is_shared(&entry) {
+                    let (key, value) = entry;
                     self.overlay.put(space, key, value);
                     self.overlay.sum_bytes += entry_bytes;
                 }
             }
         }
-        (self.state.applied_index, self.state.revision) = (state.applied_index, state.revision);
+
+        self.state.applied_index = state.applied_index;
+        self.state.revision = state.revision;
         if state.compacted > self.state.compacted {
             self.raise_compacted(state.compacted);
         }
@@ -362,8 +378,9 @@ impl<K: Kv> Store<K> {
         installer: &Installer<K::Staging>,
         is_shared: bool,
     ) -> Result<State, StoreError> {
-        let Some((state, _)) = installer.state.as_ref().filter(|_| installer.complete) else {
-            return Err(StoreError::Snapshot("its last chunk is missing".to_owned()));
+        let state = match &installer.source {
+            Some(source) if installer.complete => source.state,
+            _ => return Err(StoreError::Snapshot("its last chunk is missing".to_owned())),
         };
         if installer.is_shared != is_shared {
             let kind = |is_shared| if is_shared { "the shared state alone" } else { "a whole store" };
@@ -374,20 +391,35 @@ impl<K: Kv> Store<K> {
             )));
         }
         if state.applied_index < self.state.applied_index {
-            let (old, have) = (state.applied_index, self.state.applied_index);
+            let old = state.applied_index;
+            let have = self.state.applied_index;
             return Err(StoreError::Snapshot(format!("it is at index {old}, the store is at {have}")));
         }
-        Ok(*state)
+        Ok(state)
     }
+}
+
+/// The sender's store, as each chunk describes it.
+#[derive(PartialEq, Eq)]
+struct Source {
+    state: State,
+    tombstones: RangeTombstones,
 }
 
 /// The decoded content of a chunk; entries are slices of it.
 struct ChunkContent {
-    state: (State, RangeTombstones),
+    source: Source,
+    /// Its number, from 0.
     chunk: u64,
     last: bool,
     is_shared: bool,
-    entries: Vec<(Space, Bytes, Bytes)>,
+    entries: Vec<ChunkEntry>,
+}
+
+struct ChunkEntry {
+    space: Space,
+    key: Bytes,
+    value: Bytes,
 }
 
 impl ChunkContent {
@@ -396,9 +428,10 @@ impl ChunkContent {
         let mut decoder = Decoder::new(without_checksum(bytes, WHAT)?);
         let is_shared = bytes[0] == VERSION_SHARED;
         decoder.format(WHAT, if is_shared { VERSION_SHARED } else { VERSION })?;
-        let state = State::decode_with(decoder.bytes("state")?)?;
+        let (state, tombstones) = State::decode_with(decoder.bytes("state")?)?;
         let chunk = decoder.varint("chunk number")?;
         let last = decoder.flag("flag of the last chunk")?;
+
         let mut entries = Vec::new();
         while !decoder.is_empty() {
             let space = decode_space(&mut decoder)?;
@@ -406,9 +439,9 @@ impl ChunkContent {
             if key.is_empty() || key.len() > crate::kv::ENGINE_KEY_BYTES_MAX {
                 return Err(DecodeError::OutOfRange { what: "key" });
             }
-            entries.push((space, key, decoder.bytes("value")?));
+            entries.push(ChunkEntry { space, key, value: decoder.bytes("value")? });
         }
-        Ok(Self { state, chunk, last, is_shared, entries })
+        Ok(Self { source: Source { state, tombstones }, chunk, last, is_shared, entries })
     }
 }
 

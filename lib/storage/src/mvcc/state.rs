@@ -13,12 +13,17 @@ use crate::kv::{CountCache, Reader, Space};
 
 /// The `Meta` key of the store's own state.
 pub(super) const STATE_KEY: Bytes = Bytes::from_static(&[0]);
+/// The format byte of the state while the store has gaps. Older programs refuse it.
+const FORMAT_WITH_GAPS: u8 = FORMAT + 1;
+/// The revision of the first change of a store.
+pub(super) const FIRST_CHANGE: Revision = 2;
 
 /// The store's own numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct State {
     /// Index of the last operation that was applied.
     pub applied_index: u64,
+    /// The newest revision; 1 in an empty store.
     pub revision: Revision,
     /// The oldest revision that can be read; 0 before the first compaction.
     pub compacted: Revision,
@@ -78,7 +83,7 @@ impl State {
     }
 
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![FORMAT + u8::from(self.has_gaps)];
+        let mut out = vec![if self.has_gaps { FORMAT_WITH_GAPS } else { FORMAT }];
         put_varint(&mut out, self.applied_index);
         put_signed(&mut out, self.revision);
         put_signed(&mut out, self.compacted);
@@ -95,12 +100,14 @@ impl State {
     }
 
     fn decode_from(decoder: &mut Decoder) -> Result<Self, DecodeError> {
-        let (what, supported) = ("the store's state", FORMAT + 1);
+        let what = "the store's state";
+        let has_gaps = match decoder.byte(what)? {
+            FORMAT => false,
+            FORMAT_WITH_GAPS => true,
+            found => return Err(DecodeError::UnknownVersion { what, found, supported: FORMAT_WITH_GAPS }),
+        };
         let state = Self {
-            has_gaps: match decoder.byte(what)? {
-                found if (FORMAT..=supported).contains(&found) => found == supported,
-                found => return Err(DecodeError::UnknownVersion { what, found, supported }),
-            },
+            has_gaps,
             applied_index: decoder.varint("applied index")?,
             revision: decoder.signed("revision")?,
             compacted: decoder.signed("compacted revision")?,
@@ -158,7 +165,7 @@ impl Window<'_> {
 pub(super) fn load_state(reader: &impl Reader) -> Result<(State, RangeTombstones), StoreError> {
     match reader.get(Space::Meta, &STATE_KEY)? {
         Some(value) => State::decode_with(value).map_err(damaged(Space::Meta)),
-        None => Ok(<(State, RangeTombstones)>::default()),
+        None => Ok((State::default(), RangeTombstones::default())),
     }
 }
 

@@ -18,11 +18,11 @@ use crate::kv::Span;
 /// A read, a put or a deletion within an operation.
 #[derive(Clone, Copy, Debug)]
 pub enum Step<'o> {
-    /// A read.
+    /// A read of a key or a range, which changes nothing.
     Range(&'o RangeRequest),
-    /// A put.
+    /// A put of one key.
     Put(&'o PutRequest),
-    /// A deletion.
+    /// A deletion of a key or a range.
     Delete(&'o DeleteRequest),
 }
 
@@ -102,13 +102,22 @@ impl Decision {
         txn: &TxnRequest,
         holds: &dyn Fn(&Compare) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
-        let succeeds = txn.compare.iter().map(holds).find(|held| *held != Ok(true)).unwrap_or(Ok(true))?;
+        let mut succeeds = true;
+        for compare in &txn.compare {
+            if !holds(compare)? {
+                succeeds = false;
+                break;
+            }
+        }
         self.path.push(succeeds);
+
         let branch = if succeeds { &txn.success } else { &txn.failure };
-        branch.iter().try_for_each(|op| match op {
-            RequestOp::Txn(nested) => self.choose(nested, holds),
-            _ => Ok(()),
-        })
+        for op in branch {
+            if let RequestOp::Txn(nested) = op {
+                self.choose(nested, holds)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -159,6 +168,7 @@ impl Operation {
     /// parts come in the order of their keys.
     pub fn outcome(&self, revision: Revision, path: &[bool], parts: Vec<Vec<RangeResponse>>) -> Outcome {
         let mut parts: Vec<_> = parts.into_iter().map(Vec::into_iter).collect();
+        // The result of the next step, joined from all parts.
         let mut next = || {
             let mut whole = RangeResponse::default();
             for mut part in parts.iter_mut().filter_map(Iterator::next) {
@@ -181,13 +191,17 @@ impl Operation {
 impl TxnRequest {
     /// As [`Operation::all_keys`].
     pub fn all_keys(&self, accepts: &mut impl FnMut(&Bytes) -> bool) -> bool {
-        self.compare.iter().all(|Compare { range, .. }| range.is_single() && accepts(&range.key))
-            && self.success.iter().chain(&self.failure).all(|op| match op {
-                RequestOp::Put(put) => accepts(&put.key),
-                RequestOp::Range(RangeRequest { range, .. })
-                | RequestOp::Delete(DeleteRequest { range, .. }) => range.is_single() && accepts(&range.key),
-                RequestOp::Txn(nested) => nested.all_keys(accepts),
-            })
+        let mut accepts_range = |range: &KeyRange| range.is_single() && accepts(&range.key);
+        if !self.compare.iter().all(|compare| accepts_range(&compare.range)) {
+            return false;
+        }
+        self.success.iter().chain(&self.failure).all(|op| match op {
+            RequestOp::Put(put) => accepts(&put.key),
+            RequestOp::Range(RangeRequest { range, .. }) | RequestOp::Delete(DeleteRequest { range, .. }) => {
+                range.is_single() && accepts(&range.key)
+            }
+            RequestOp::Txn(nested) => nested.all_keys(accepts),
+        })
     }
 }
 

@@ -28,9 +28,9 @@ use super::{
     accounting::{LEASE_BYTES, Sizing},
     check::{TXN_NESTING_MAX, check_txn},
     damage_record::{DamagedValues, load_resident, skipped},
-    execute::{Execution, attached_keys},
+    execute::{Executed, Execution, attached_keys},
     gaps::Gaps,
-    key_counts::{KeyCounts, count},
+    key_counts::{CountChange, KeyCounts, count},
     overlay::{Overlay, caches},
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key, split},
@@ -43,6 +43,7 @@ use crate::kv::{Blocks, Kv, Reader, Space, Span};
 #[derive(Clone, Debug)]
 pub struct Store<K> {
     pub(super) overlay: Overlay<K>,
+    /// The state after the last operation.
     pub(super) state: State,
     pub(super) counts: KeyCounts,
     pub(super) sizing: Sizing,
@@ -51,6 +52,7 @@ pub struct Store<K> {
     flushed_tombstones: RangeTombstones,
     pub(super) flushed_gaps: Gaps,
     pub(super) values: DamagedValues,
+    /// The condition of the engine's blocks at the last review of the damage.
     pub(super) blocks: Blocks,
     pub(super) repair: Repair,
     /// The entries that repairs have restored since this number was last taken.
@@ -70,18 +72,33 @@ pub struct Store<K> {
     pub(super) formerly_compacted: Revision,
     /// Versions and deletions that the sweep has removed since this number was last taken.
     pub(super) swept_versions: u64,
+    /// The keys that the last revocation of a lease has deleted.
     revoked_keys: u64,
     /// The applied index that survives power loss.
     persisted_index: u64,
-    /// Flushes that are becoming durable: the engine's sequence number, and the applied index.
-    persisting: VecDeque<(u64, u64)>,
+    /// Oldest first.
+    persisting: VecDeque<Persisting>,
+}
+
+/// Flushed operations that are becoming durable.
+#[derive(Clone, Copy, Debug)]
+struct Persisting {
+    /// They are durable when the engine has persisted up to this number.
+    sequence: u64,
+    applied_index: u64,
 }
 
 /// What an operation may change beside the overlay's entries.
 pub(super) struct Before {
     applied_index: u64,
-    /// The counts and the range tombstones, if it may add one.
-    marks: Option<Box<(KeyCounts, RangeTombstones)>>,
+    /// Only for an operation that may add a range tombstone.
+    marks: Option<Box<Marks>>,
+}
+
+/// What a new range tombstone changes, and no rollback of the overlay restores.
+struct Marks {
+    counts: KeyCounts,
+    tombstones: RangeTombstones,
 }
 
 /// Whether to return events.
@@ -123,12 +140,14 @@ impl<K: Kv> Store<K> {
     pub fn open(mut engine: K) -> Result<Self, StoreError> {
         engine.set_layout(split);
         let (state, tombstones) = load_state(&engine)?;
+
         let mut overlay = Overlay::new(engine);
         overlay.tombstones = tombstones.clone();
         overlay.has_originals = overlay.engine.originals() > 0;
         overlay.resident = Some(load_resident(&overlay.engine)?);
         overlay.gaps = if state.has_gaps { Gaps::load(&overlay.engine)? } else { Gaps::default() };
         let counts = KeyCounts::load(&mut overlay)?;
+
         let mut store = Self {
             flushed_gaps: overlay.gaps.clone(),
             values: DamagedValues::load(&overlay.engine)?,
@@ -215,7 +234,8 @@ impl<K: Kv> Store<K> {
         });
         match executed {
             Ok(mut applied) => {
-                let (before, found) = (self.state.revision, applied.revision);
+                let before = self.state.revision;
+                let found = applied.revision;
                 assert!(
                     found == before || found == before + 1,
                     "expected revision {before} or the next, found {found}"
@@ -241,6 +261,7 @@ impl<K: Kv> Store<K> {
     pub(super) fn begin_operation(&mut self, index: u64, operation: &Operation) -> Before {
         let applied_index = self.state.applied_index;
         self.skip(index);
+
         let range = match operation {
             Operation::Delete(request) if !request.range.is_single() => Some(request.range.span()),
             _ => None,
@@ -249,10 +270,14 @@ impl<K: Kv> Store<K> {
         // what it has expanded, which is only right if it has read the value.
         let is_compound = matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. });
         self.overlay.begin(range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict);
+
         let is_large =
             |span: &Span| !span.is_empty() && self.counts.upper_bound(span) >= self.range_tombstone_keys_min;
-        let marks =
-            range.filter(is_large).map(|_| Box::new((self.counts.clone(), self.overlay.tombstones.clone())));
+        let marks = if range.as_ref().is_some_and(is_large) {
+            Some(Box::new(Marks { counts: self.counts.clone(), tombstones: self.overlay.tombstones.clone() }))
+        } else {
+            None
+        };
         Before { applied_index, marks }
     }
 
@@ -261,8 +286,10 @@ impl<K: Kv> Store<K> {
     pub(super) fn take_back(&mut self, before: Before, error: StoreError) -> Result<StoreError, StoreError> {
         self.overlay.rollback();
         if let Some(marks) = before.marks {
-            (self.counts, self.overlay.tombstones) = *marks;
+            self.counts = marks.counts;
+            self.overlay.tombstones = marks.tombstones;
         }
+
         if error.is_damage() && self.overlay.tolerance == Tolerance::Refusing {
             return Ok(error);
         }
@@ -284,10 +311,7 @@ impl<K: Kv> Store<K> {
 
     /// Sets or removes the owner's entry `name`, atomically with the operations of the same flush.
     pub fn set_meta(&mut self, name: &[u8], value: Option<Bytes>) {
-        match value {
-            Some(value) => self.overlay.put(Space::Meta, meta_key(name), value),
-            None => self.overlay.remove(Space::Meta, meta_key(name)),
-        }
+        self.overlay.change(Space::Meta, meta_key(name), value);
     }
 
     /// The owner's entry `name`, as last set.
@@ -344,15 +368,18 @@ impl<K: Kv> Store<K> {
                 self.overlay.put(Space::Meta, STATE_KEY, state);
             }
         }
+
         // The sum lacks the entries that were restored, whatever has closed the last gap.
         let is_whole_again = self.overlay.gaps.is_empty() && !self.flushed_gaps.is_empty();
         if is_whole_again {
             self.discard_stored_size();
         }
+
         let batch = self.overlay.take_batch();
         if !batch.is_empty() {
             self.overlay.engine.write(batch)?;
         }
+
         self.flushed = self.state;
         self.flushed_tombstones.clone_from(&self.overlay.tombstones);
         self.flushed_gaps.clone_from(&self.overlay.gaps);
@@ -375,7 +402,7 @@ impl<K: Kv> Store<K> {
     /// number: it is done once [`Store::persisted`] returns that number or a higher one.
     pub fn begin_persist(&mut self) -> Result<u64, StoreError> {
         let sequence = self.overlay.engine.begin_persist()?;
-        self.persisting.push_back((sequence, self.flushed.applied_index));
+        self.persisting.push_back(Persisting { sequence, applied_index: self.flushed.applied_index });
         self.persisted()?;
         Ok(sequence)
     }
@@ -383,11 +410,8 @@ impl<K: Kv> Store<K> {
     /// The engine's sequence number up to which everything survives power loss.
     pub fn persisted(&mut self) -> Result<u64, StoreError> {
         let reached = self.overlay.engine.persisted()?;
-        while let Some((sequence, index)) = self.persisting.front()
-            && *sequence <= reached
-        {
-            self.persisted_index = *index;
-            self.persisting.pop_front();
+        while let Some(done) = self.persisting.pop_front_if(|oldest| oldest.sequence <= reached) {
+            self.persisted_index = done.applied_index;
         }
         Ok(reached)
     }
@@ -412,7 +436,9 @@ impl<K: Kv> Store<K> {
     /// Empties the caches that spare changes and sweeps the reads of versions, and sets their limit
     /// in bytes. That is 14 MiB at first. The caches grow only when keys are rewritten.
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
-        (self.overlay.cache, self.overlay.superseded) = caches(bytes);
+        let (cache, superseded) = caches(bytes);
+        self.overlay.cache = cache;
+        self.overlay.superseded = superseded;
     }
 
     /// The approximate size of the engine in bytes. A quota counts [`Store::quota_bytes`].
@@ -442,7 +468,11 @@ impl<K: Kv> Store<K> {
         self.flushed = state;
         self.overlay.tombstones = tombstones.clone();
         self.flushed_tombstones = tombstones;
-        (self.flushed_gaps, self.values, self.blocks, self.repair) = Default::default();
+        self.flushed_gaps = Gaps::default();
+        self.values = DamagedValues::default();
+        self.blocks = Blocks::default();
+        self.repair = Repair::default();
+
         self.overlay.resident = Some(load_resident(&self.overlay.engine)?);
         self.sweep_from = None;
         self.persisting.clear();
@@ -453,7 +483,7 @@ impl<K: Kv> Store<K> {
 
     /// Makes the last check that can fail an operation with damage, and then counts its keys. No
     /// rollback takes the counts back.
-    pub(super) fn end_execution(&mut self, created_or_deleted: &[(Bytes, bool)]) -> Result<(), StoreError> {
+    pub(super) fn end_execution(&mut self, created_or_deleted: &[CountChange]) -> Result<(), StoreError> {
         self.check_unread_are_known()?;
         self.counts.update(&mut self.overlay, created_or_deleted)
     }
@@ -470,6 +500,7 @@ impl<K: Kv> Store<K> {
         {
             return self.write_range_tombstone(request);
         }
+
         let mut execution = Execution::new(&mut self.overlay, before, events == Events::Collect);
         let outcome = match operation {
             Operation::Put(request) => Outcome::Put(execution.put(request)?),
@@ -480,14 +511,16 @@ impl<K: Kv> Store<K> {
                 Outcome::LeaseRevoke
             }
             &Operation::Compact { revision } => {
-                return self.compact(revision).map(|()| unchanged(Outcome::Compact));
+                self.compact(revision)?;
+                return Ok(unchanged(Outcome::Compact));
             }
             &Operation::LeaseGrant { id, ttl_seconds } => {
                 self.grant(id, ttl_seconds)?;
                 return Ok(unchanged(Outcome::LeaseGrant { id, ttl_seconds }));
             }
         };
-        let (revision, events, created_or_deleted) = execution.finish();
+
+        let Executed { revision, events, created_or_deleted } = execution.finish();
         self.end_execution(&created_or_deleted)?;
         if matches!(outcome, Outcome::LeaseRevoke) {
             self.revoked_keys = created_or_deleted.len() as u64;
@@ -515,6 +548,7 @@ impl<K: Kv> Store<K> {
         while self.overlay.tombstones.len() >= RANGE_TOMBSTONES_MAX {
             self.expand_oldest(usize::MAX, usize::MAX)?;
         }
+
         let deleted = self.counts.clear(&mut self.overlay, &span)? as i64;
         let position = Position { main: self.state.revision + 1, sub: 0 };
         // Other members have the events of the lost keys, which the expansion needs.

@@ -12,13 +12,34 @@ use super::{Revision, record::Position};
 /// The sizes of one allocation, so that growth causes no pause.
 const CHUNK_SIZES: usize = 4_096;
 
-/// The revision of a put above that of its chunk, its sub-revision, and the bytes.
-type Size = (u16, u16, u32);
+/// The size of the version that a put has superseded.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    /// The revision of the put, counted from the base of its chunk.
+    above: u16,
+    /// The sub-revision of the put.
+    sub: u16,
+    bytes: u32,
+}
+
+/// The sizes for some puts, in their order. It is never empty.
+#[derive(Clone, Debug)]
+struct Chunk {
+    /// The revision of the first put that it has taken.
+    base: Revision,
+    sizes: VecDeque<Size>,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct SupersededSizes {
-    chunks: VecDeque<(Revision, VecDeque<Size>)>,
+    chunks: VecDeque<Chunk>,
     chunks_max: usize,
+}
+
+impl Size {
+    fn position(&self, base: Revision) -> Position {
+        Position { main: base + i64::from(self.above), sub: self.sub.into() }
+    }
 }
 
 impl SupersededSizes {
@@ -29,27 +50,30 @@ impl SupersededSizes {
 
     /// Adds the size for a put after all earlier ones, if there is room.
     pub fn push(&mut self, put: Position, bytes: i64) {
-        let (Ok(sub), Ok(bytes)) = (put.sub.try_into(), bytes.try_into()) else { return };
-        if let Some((base, sizes)) = self.chunks.back_mut().filter(|(_, sizes)| sizes.len() < CHUNK_SIZES)
-            && let Ok(above) = (put.main - *base).try_into()
+        let Ok(sub) = put.sub.try_into() else { return };
+        let Ok(bytes) = bytes.try_into() else { return };
+
+        if let Some(last) = self.chunks.back_mut()
+            && last.sizes.len() < CHUNK_SIZES
+            && let Ok(above) = (put.main - last.base).try_into()
         {
-            sizes.push_back((above, sub, bytes));
+            last.sizes.push_back(Size { above, sub, bytes });
         } else if self.chunks.len() < self.chunks_max {
-            self.chunks.push_back((put.main, [(0, sub, bytes)].into()));
+            self.chunks.push_back(Chunk { base: put.main, sizes: [Size { above: 0, sub, bytes }].into() });
         }
     }
 
     /// Removes the sizes up to that for a change, and returns that one.
     pub fn take(&mut self, change: Position) -> Option<i64> {
         loop {
-            let (base, sizes) = self.chunks.front_mut()?;
-            let position =
-                |&(above, sub, _): &Size| Position { main: *base + i64::from(above), sub: sub.into() };
-            let size = sizes.pop_front_if(|size| position(size) <= change)?;
-            let is_wanted = position(&size) == change;
-            self.chunks.pop_front_if(|(_, sizes)| sizes.is_empty());
-            if is_wanted {
-                return Some(size.2.into());
+            let first = self.chunks.front_mut()?;
+            let base = first.base;
+            let size = first.sizes.pop_front_if(|size| size.position(base) <= change)?;
+            if first.sizes.is_empty() {
+                self.chunks.pop_front();
+            }
+            if size.position(base) == change {
+                return Some(size.bytes.into());
             }
         }
     }

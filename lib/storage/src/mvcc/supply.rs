@@ -42,6 +42,7 @@ impl Supply {
                 && (1..=kv.mod_revision).contains(&kv.create_revision)
                 && kv.mod_revision <= self.revision
         };
+
         let is_valid = (1..=own_revision).contains(&self.revision)
             && self.spans.iter().all(is_valid_span)
             && self.spans.is_sorted_by(ascends)
@@ -76,13 +77,16 @@ impl<S: Reader> View<S> {
         for span in lost {
             for entry in keys_with_versions_at(&reader, span, revision) {
                 let (key, version) = entry?;
-                let size = ENTRY_BYTES + key.len() + version.as_ref().map_or(0, |it| it.value.len());
+                let value_bytes = version.as_ref().map_or(0, |version| version.value.len());
+                let size = ENTRY_BYTES + key.len() + value_bytes;
                 if bytes > 0 && bytes + size > SUPPLY_BYTES {
                     supply.spans.push(Span { start: span.start.clone(), end: Some(key) });
                     return Ok(supply);
                 }
                 bytes += size;
-                supply.versions.extend(version.map(|it| KeyChange::of(key, it.position, Some(&it))));
+                if let Some(version) = version {
+                    supply.versions.push(KeyChange::of(key, version.position, Some(&version)));
+                }
             }
             supply.spans.push(span.clone());
             bytes += span.start.len() + span.end.as_ref().map_or(0, |end| end.len());

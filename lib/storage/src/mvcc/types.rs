@@ -16,7 +16,7 @@ pub type LeaseId = i64;
 /// One version of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyValue {
-    /// The key.
+    /// The user's key, which is never empty.
     pub key: Bytes,
     /// The value; empty in the event of a deletion.
     pub value: Bytes,
@@ -49,7 +49,7 @@ pub struct KeyRange {
 /// Whether a range is sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum SortOrder {
-    /// Not sorted.
+    /// No order is asked for. The keys come in ascending order, unless a sort target is set.
     #[default]
     None,
     /// Smallest first.
@@ -61,23 +61,23 @@ pub enum SortOrder {
 /// The field by which a range is sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum SortTarget {
-    /// By key.
+    /// By the bytes of the key.
     #[default]
     Key,
-    /// By version.
+    /// By the number of puts since the key was created.
     Version,
-    /// By create revision.
+    /// By the revision at which the key was created.
     Create,
-    /// By mod revision.
+    /// By the revision of the key's last put.
     Mod,
-    /// By value.
+    /// By the bytes of the value.
     Value,
 }
 
 /// Reads a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RangeRequest {
-    /// The keys.
+    /// One key, or a range of them.
     pub range: KeyRange,
     /// The maximum number of keys in the answer; 0 for no limit.
     pub limit: i64,
@@ -89,15 +89,15 @@ pub struct RangeRequest {
     pub sort_target: SortTarget,
     /// Leave the values out.
     pub keys_only: bool,
-    /// Only count.
+    /// Return the number of keys, and none of them.
     pub count_only: bool,
-    /// Inclusive bounds on revisions; 0 for none.
+    /// Keys that were last put before this revision are left out; 0 for no bound.
     pub min_mod_revision: Revision,
-    /// See `min_mod_revision`.
+    /// Keys that were last put after this revision are left out; 0 for no bound.
     pub max_mod_revision: Revision,
-    /// See `min_mod_revision`.
+    /// Keys that were created before this revision are left out; 0 for no bound.
     pub min_create_revision: Revision,
-    /// See `min_mod_revision`.
+    /// Keys that were created after this revision are left out; 0 for no bound.
     pub max_create_revision: Revision,
 }
 
@@ -117,7 +117,7 @@ pub struct RangeResponse {
 pub struct PutRequest {
     /// The key, which is never empty.
     pub key: Bytes,
-    /// The value to store.
+    /// It is not used with `ignore_value`.
     pub value: Bytes,
     /// The lease to attach to; 0 detaches.
     pub lease: LeaseId,
@@ -139,7 +139,7 @@ pub struct PutResponse {
 /// Deletes a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DeleteRequest {
-    /// The keys.
+    /// One key, or a range of them. It is no error if none exists.
     pub range: KeyRange,
     /// Return the deleted versions.
     pub prev_kv: bool,
@@ -185,9 +185,9 @@ pub enum CompareTarget {
 /// A condition of a transaction. Over a range it must hold for every key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Compare {
-    /// The keys.
+    /// One key, or a range of them. If none exists, the comparison is made as for a missing key.
     pub range: KeyRange,
-    /// The operator.
+    /// How the stored field must relate to the given value.
     pub result: CompareResult,
     /// The field and the value.
     pub target: CompareTarget,
@@ -196,7 +196,7 @@ pub struct Compare {
 /// Evaluates conditions, then runs one of two branches, all in one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TxnRequest {
-    /// The conditions.
+    /// They are evaluated before any operation runs. Without any, the transaction succeeds.
     pub compare: Vec<Compare>,
     /// Runs if all conditions hold.
     pub success: Vec<RequestOp>,
@@ -207,11 +207,11 @@ pub struct TxnRequest {
 /// One operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RequestOp {
-    /// Read.
+    /// A read, which sees the changes of the operations before it.
     Range(RangeRequest),
-    /// Write.
+    /// A put of one key.
     Put(PutRequest),
-    /// Delete.
+    /// A deletion of a key or a range.
     Delete(DeleteRequest),
     /// A nested transaction.
     Txn(TxnRequest),
@@ -233,28 +233,28 @@ pub enum ResponseOp {
     Range {
         /// The store's revision after the operation.
         revision: Revision,
-        /// The answer.
+        /// The keys that were read, and their count.
         response: RangeResponse,
     },
     /// The answer to a put.
     Put {
         /// The store's revision after the operation.
         revision: Revision,
-        /// The answer.
+        /// The version that it has replaced, if that was requested.
         response: PutResponse,
     },
     /// The answer to a deletion.
     Delete {
         /// The store's revision after the operation.
         revision: Revision,
-        /// The answer.
+        /// The number of deleted keys, and their versions if these were requested.
         response: DeleteResponse,
     },
     /// The answer to a nested transaction.
     Txn {
         /// The store's revision after the operation.
         revision: Revision,
-        /// The answer.
+        /// Which branch has run, and the answers of its operations.
         response: TxnResponse,
     },
 }
@@ -282,7 +282,7 @@ pub enum Operation {
     },
     /// Delete a lease and all of its keys, in one revision.
     LeaseRevoke {
-        /// The lease.
+        /// The operation is refused if no lease has this id.
         id: LeaseId,
     },
 }
@@ -300,7 +300,7 @@ pub enum Outcome {
     Compact,
     /// The lease was granted.
     LeaseGrant {
-        /// Its id.
+        /// The id that the proposer has chosen.
         id: LeaseId,
         /// The time to live without a renewal, in seconds.
         ttl_seconds: i64,
@@ -408,7 +408,7 @@ pub enum EventKind {
 /// One change to one key, as watchers see it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
-    /// The kind.
+    /// Whether the key was written or deleted.
     pub kind: EventKind,
     /// The new version; for a deletion only the key and `mod_revision`.
     pub kv: KeyValue,

@@ -44,15 +44,17 @@ const VALUE_BYTES_MAX: usize = 16 << 10;
 
 type Row = [Option<Slot>; ROW_SLOTS];
 
-/// The cache.
+/// The cached versions, in rows that a hash of the key chooses.
 #[derive(Clone, Debug)]
 pub(super) struct VersionCache {
     /// The most bytes of rows, keys and versions.
     capacity: usize,
     chunks: Vec<Vec<Row>>,
+    /// The number of rows in all chunks, at least 1.
     rows: usize,
     /// The number of slots in use.
     used: usize,
+    /// The bytes of the keys and versions in these slots.
     bytes: usize,
     /// How many of the bytes belong to values.
     values: usize,
@@ -66,16 +68,25 @@ struct Slot {
     /// The key, followed by its newest version as it is in `Current`, with or without the value.
     data: Box<[u8]>,
     key_bytes: u16,
-    /// The length of the value is in one of these, by whether `data` has it.
+    /// The length of the value if `data` has it; otherwise 0.
     value_bytes: u16,
+    /// The length of the value if `data` lacks it; otherwise 0.
     omitted_bytes: u32,
 }
 
 impl Slot {
+    /// `None` if this version is not to be cached.
     fn of(hash: u64, key: &[u8], version: &Bytes, takes_first: bool) -> Option<Self> {
-        let key_bytes = u16::try_from(key.len()).ok().filter(|_| key.len() <= KEY_BYTES_MAX)?;
-        let value =
-            Version::decode_current(&version[..]).ok().filter(|it| takes_first || it.version > 1)?.value;
+        if key.len() > KEY_BYTES_MAX {
+            return None;
+        }
+        let key_bytes = u16::try_from(key.len()).ok()?;
+        let decoded = Version::decode_current(&version[..]).ok()?;
+        if !takes_first && decoded.version <= 1 {
+            return None;
+        }
+
+        let value = decoded.value;
         let value_bytes = if value.len() <= VALUE_BYTES_MAX { value.len() } else { 0 };
         let omitted_bytes = u32::try_from(value.len() - value_bytes).ok()?;
         let data = [key, &version[..version.len() - omitted_bytes as usize]].concat().into();
@@ -115,7 +126,8 @@ impl VersionCache {
         let hash = xxh3_64(key);
         let row = self.row(self.row_of(hash));
         let slot = row.iter().flatten().find(|slot| slot.matches(hash, key))?;
-        let (version, cut) = (slot.version(), if with_value { 0 } else { usize::from(slot.value_bytes) });
+        let version = slot.version();
+        let cut = if with_value { 0 } else { usize::from(slot.value_bytes) };
         let bytes = Bytes::copy_from_slice(&version[..version.len() - cut]);
         Some(Head { bytes, omitted_bytes: slot.omitted_bytes as usize + cut })
     }
@@ -126,17 +138,21 @@ impl VersionCache {
         if version.is_some_and(|version| self.overwrite(hash, key, version)) {
             return;
         }
+
         let takes_first = self.bytes < FIRST_VERSIONS_BYTES_MAX;
         let Some(slot) = version.and_then(|version| Slot::of(hash, key, version, takes_first)) else {
-            return self.remove(hash, key);
+            self.remove(hash, key);
+            return;
         };
+
         if self.used * 2 >= self.rows * ROW_SLOTS {
             self.split_row();
         }
         self.insert(slot);
+
         while self.used > 0 && self.size() > self.capacity {
             let keeps_keys = self.values > self.capacity / 4;
-            self.evict_row(|slot| keeps_keys.then(|| slot.without_value()));
+            self.evict_row(|slot| if keeps_keys { Some(slot.without_value()) } else { None });
         }
     }
 
@@ -152,6 +168,7 @@ impl VersionCache {
     fn row_of(&self, hash: u64) -> usize {
         let whole = self.rows.next_power_of_two();
         let row = hash as usize & (whole - 1);
+        // A row that is not added yet is still a part of the one from which it will be split.
         if row < self.rows { row } else { row - whole / 2 }
     }
 
@@ -228,7 +245,8 @@ impl VersionCache {
 
     /// Adds a row, which takes about half of the keys of an older one.
     fn split_row(&mut self) {
-        let (new, old) = (self.rows, self.rows - (1 << self.rows.ilog2()));
+        let new = self.rows;
+        let old = self.rows - (1 << self.rows.ilog2());
         self.chunks.resize_with(new / CHUNK_ROWS + 1, Vec::new);
         self.chunks[new / CHUNK_ROWS].push(Row::default());
         self.rows += 1;

@@ -86,10 +86,12 @@ pub(super) fn expand_key<K>(
     let is_compacted = deletion.main < state.compacted && !overlay.keeps_compacted;
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
+
     if is_compacted && pointer.in_past {
         overlay.account(key, -version_bytes(key, &version));
     }
     overlay.account(key, deletion_bytes(key));
+
     overlay.put(Space::Milestone, milestone_key(key, deletion), pointer.encode_milestone());
     let log_key = LoggedChange::expanded_log_key(deletion, key);
     overlay.put(Space::Log, log_key, LoggedChange::encode_delete(pointer, &[]));
@@ -119,8 +121,10 @@ pub(super) fn written_version<R: Reader>(reader: &R, change: &LoggedChange) -> R
         None => match newest_version(reader, &change.key) {
             Ok(Some(version)) if version.position == position => Ok(version),
             // Damage to a later version is no reason to fail.
-            newest => superseded_version(reader, VersionPointer { position, in_past: true })
-                .or_else(|error| newest.and(Err(error))),
+            newest => match superseded_version(reader, VersionPointer { position, in_past: true }) {
+                Ok(version) => Ok(version),
+                Err(error) => Err(newest.err().unwrap_or(error)),
+            },
         },
     }
 }
@@ -209,30 +213,41 @@ fn search_starts<R: Reader>(
     let mut milestones =
         reader.scan(Space::Milestone, milestone_span(span), direction).map(milestone).peekable();
     let is_forward = direction == Direction::Forward;
-    std::iter::from_fn(move || {
-        let key = match (current.peek(), milestones.peek()) {
-            (Some(Err(_)), _) => return current.next()?.err().map(|error| Err(error.into())),
-            (_, Some(Err(_))) => return milestones.next()?.err().map(Err),
-            (Some(Ok((key, _))), Some(Ok(found))) if is_forward => key.min(&found.key).clone(),
-            (Some(Ok((key, _))), Some(Ok(found))) => key.max(&found.key).clone(),
-            (Some(Ok((key, _))), None) => key.clone(),
-            (None, Some(Ok(found))) => found.key.clone(),
-            (None, None) => return None,
-        };
-        let newest = next_of(&mut current, |(at, _)| *at == key).map(|(_, value)| value);
-        let mut milestone = None;
-        while let Some(found) = next_of(&mut milestones, |found| found.key == key) {
-            // A backward scan meets the earliest milestone last.
-            if found.position.main > revision && (milestone.is_none() || !is_forward) {
-                milestone = Some(found.previous);
-            }
+    std::iter::from_fn(move || next_start(&mut current, &mut milestones, revision, is_forward).transpose())
+}
+
+/// Takes the entries of the next key from both scans.
+fn next_start(
+    current: &mut Peekable<impl Iterator<Item = Result<Entry, KvError>>>,
+    milestones: &mut Peekable<impl Iterator<Item = Result<Milestone, StoreError>>>,
+    revision: Revision,
+    is_forward: bool,
+) -> Result<Option<SearchStart>, StoreError> {
+    // Both scans advance, also if the first has failed.
+    current.peek();
+    milestones.peek();
+    take_error(current)?;
+    take_error(milestones)?;
+
+    let key = match (current.peek(), milestones.peek()) {
+        (Some(Ok((key, _))), Some(Ok(found))) if is_forward => key.min(&found.key).clone(),
+        (Some(Ok((key, _))), Some(Ok(found))) => key.max(&found.key).clone(),
+        (Some(Ok((key, _))), _) => key.clone(),
+        (_, Some(Ok(found))) => found.key.clone(),
+        _ => return Ok(None),
+    };
+    let newest = next_of(current, |(at, _)| *at == key).map(|(_, value)| value);
+
+    let mut milestone = None;
+    while let Some(found) = next_of(milestones, |found| found.key == key) {
+        // A backward scan meets the earliest milestone last.
+        if found.position.main > revision && (milestone.is_none() || !is_forward) {
+            milestone = Some(found.previous);
         }
-        // Further milestones of this key may be among those that cannot be read.
-        if let Some(Err(error)) = milestones.next_if(Result::is_err) {
-            return Some(Err(error));
-        }
-        Some(Ok(SearchStart { key, milestone, newest }))
-    })
+    }
+    // Further milestones of this key may be among those that cannot be read.
+    take_error(milestones)?;
+    Ok(Some(SearchStart { key, milestone, newest }))
 }
 
 /// Finds the version at `revision`, from the first milestone after it or, if there is none, from
@@ -248,16 +263,18 @@ fn find_version<R: Reader>(
         return follow_pointers(reader, Some(pointer), revision);
     }
     let Some(newest) = newest else { return Ok(None) };
+
     let deletion = reader.tombstones.deletion(key, &newest).map_err(damaged(Space::Current))?;
     let newest = decode_current(newest)?;
     if newest.position.main <= revision {
         let is_deleted = deletion.is_some_and(|deletion| deletion.main <= revision);
-        return Ok((!is_deleted).then_some(newest));
+        return Ok(if is_deleted { None } else { Some(newest) });
     }
     if newest.create_revision > revision {
         return Ok(None);
     }
-    follow_pointers(reader, read_change(&HeadReader(reader), newest.position)?.previous, revision)
+    let change = read_change(&HeadReader(reader), newest.position)?;
+    follow_pointers(reader, change.previous, revision)
 }
 
 /// Follows pointers from a version after `revision` to the one at `revision`.
@@ -299,8 +316,10 @@ pub(super) fn is_missing(error: &StoreError) -> bool {
 
 /// Turns the error for a pointer that leads to nothing into damage, if a gap explains it.
 pub(super) fn as_damage(error: StoreError, gaps: &Gaps) -> StoreError {
-    let gap = gaps.of(Space::Past).chain(gaps.iter()).next();
-    gap.filter(|_| is_missing(&error)).map_or(error, |gap| gap.error().into())
+    match gaps.of(Space::Past).chain(gaps.iter()).next() {
+        Some(gap) if is_missing(&error) => gap.error().into(),
+        _ => error,
+    }
 }
 
 fn decode_current(value: Bytes) -> Result<Version, StoreError> {
@@ -321,6 +340,14 @@ fn milestone(entry: Result<Entry, KvError>) -> Result<Milestone, StoreError> {
     let (milestone_key, value) = entry?;
     let (key, position) = split_milestone_key(&milestone_key).map_err(damaged(Space::Milestone))?;
     Ok(Milestone { key, position, previous: decode_milestone(value)? })
+}
+
+/// Takes the next item if it is an error, and fails with it.
+fn take_error<T, E>(items: &mut Peekable<impl Iterator<Item = Result<T, E>>>) -> Result<(), E> {
+    match items.next_if(Result::is_err) {
+        Some(Err(error)) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// The next item, if it is no error and `is_wanted`.

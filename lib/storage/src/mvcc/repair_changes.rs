@@ -1,0 +1,134 @@
+//! The steps of a repair (`repair.rs`) for gaps in the log of changes.
+
+use bytes::Bytes;
+
+use super::{
+    Store, StoreError,
+    copy::CopiedChange,
+    gaps::{revision_of, revisions},
+    import::COMPACTED_VERSION,
+    record::{LoggedChange, Position, Version, VersionPointer, damaged, milestone_key},
+    repair_messages::{Answer, Question},
+    repair_progress::Fill,
+    state::State,
+};
+use crate::kv::{Direction, Kv, Reader as _, Space, Span, before};
+
+impl<K: Kv> Store<K> {
+    /// Asks for the changes of the next gap in `Log`, or closes a part that needs none. Returns
+    /// whether there was such work.
+    pub(super) fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        let State { compacted, swept, .. } = self.state;
+        let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
+        self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
+        let passed = revisions(0, compacted.min(swept.main));
+        let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
+        if let Some(span) = first.filter(|span| !span.is_empty()) {
+            self.overlay.gaps.close(Space::Log, &span);
+            self.add_past_gap(span);
+            return Ok(true);
+        }
+
+        // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
+        let from = self.kept_from()?;
+        let kept = Span { start: revisions(from, from).start, end: None };
+        let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&kept));
+        let Some(gap) = first else { return Ok(false) };
+        if !self.repair.is_due(gap) || !self.overlay.tombstones.is_empty() {
+            return Ok(false);
+        }
+
+        let changes = gap.span.intersection(&kept);
+        // A peer has the pointers of all changes after its oldest revision.
+        let oldest_needed = from.max(revision_of(&changes.start) - 1);
+        let fill = self.repair.fill.take().filter(|fill| fill.changes == changes);
+        let mut fill = fill.unwrap_or_else(|| Fill {
+            gap: gap.clone(),
+            from,
+            next: changes.start.clone(),
+            changes,
+            keys: held.to_vec(),
+        });
+        fill.gap = gap.clone();
+        fill.from = from;
+
+        let Some(keys) = fill.keys.first().cloned() else {
+            self.overlay.gaps.close(Space::Log, &fill.changes);
+            return Ok(true);
+        };
+        let name = |entry| LoggedChange::decode_head(entry).map(|change| (change.key, change.position));
+        let rest = Span { start: fill.next.clone(), ..fill.changes.clone() };
+        let (changes, known) = self.known(Space::Log, rest, name)?;
+        self.repair.asked = Some(Question::Changes { changes, keys, compacted: oldest_needed, known });
+        self.repair.fill = Some(fill);
+        Ok(true)
+    }
+
+    pub(super) fn take_changes(
+        &mut self,
+        changes: &Span,
+        keys: &Span,
+        answer: Answer,
+    ) -> Result<bool, StoreError> {
+        let Some(changes) = answer.covered(changes) else { return Ok(false) };
+        let Some(answered) = answer.covered_keys(keys) else { return Ok(false) };
+
+        // A compaction, or a change of the holds, may have come since the question.
+        let from = self.kept_from()?.max(self.repair.fill.as_ref().map_or(0, |fill| fill.from));
+        // The earlier history may keep a hole. It must not be copied from here, and must not be
+        // filled later: the pointers into it are chosen now.
+        self.record_base(&Span::ALL, from)?;
+        for (change, previous) in answer.changes {
+            if change.position.main >= from && answered.contains(&change.key) {
+                self.restore_change(change, previous)?;
+            }
+        }
+
+        let Some(fill) = &mut self.repair.fill else { return Ok(true) };
+        let rest = before(keys.clone(), &answered, Direction::Backward);
+        fill.keys.splice(..1, [answered, rest].into_iter().filter(|span| !span.is_empty()));
+        fill.next = changes.end.clone().unwrap_or_default();
+        if changes.end == fill.changes.end {
+            fill.keys.remove(0);
+            fill.next = fill.changes.start.clone();
+        }
+        Ok(true)
+    }
+
+    /// Writes a change that `Log` lacks. `previous` is the position of the version before it.
+    fn restore_change(&mut self, change: CopiedChange, previous: Option<Position>) -> Result<(), StoreError> {
+        let CopiedChange { key, position, version } = change;
+        let expanded = LoggedChange::expanded_log_key(position, &key);
+        let is_there = self.logged_change(position.key())?.is_some_and(|logged| logged.key == key)
+            || self.logged_change(expanded.clone())?.is_some();
+        if is_there {
+            return Ok(());
+        }
+
+        let mut pointer = None;
+        if let Some(position) = previous {
+            let in_past = self.logged_change(position.key())?.is_none_or(|logged| logged.version.is_none());
+            pointer = Some(VersionPointer { position, in_past });
+        }
+        if let Some(pointer) = pointer
+            && version.as_ref().is_none_or(Version::leaves_milestone)
+        {
+            self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
+        }
+
+        let (log_key, entry) = match version {
+            Some(version) => {
+                LoggedChange::encode_put(&mut self.overlay.arena, pointer, &key, &version).logged
+            }
+            None => (expanded, LoggedChange::encode_delete(pointer.unwrap_or(COMPACTED_VERSION), &[])),
+        };
+        self.overlay.put(Space::Log, log_key.clone(), entry.clone());
+        self.restored += 1;
+        self.sweep_if_passed(&LoggedChange::decode((log_key, entry)).map_err(damaged(Space::Log))?)
+    }
+
+    fn logged_change(&self, log_key: Bytes) -> Result<Option<LoggedChange>, StoreError> {
+        let Some(head) = self.overlay.get_head(Space::Log, &log_key)? else { return Ok(None) };
+        LoggedChange::decode_head((log_key, head)).map(Some).map_err(damaged(Space::Log))
+    }
+}

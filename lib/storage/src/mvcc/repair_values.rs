@@ -1,0 +1,233 @@
+//! The steps of a repair (`repair.rs`) for damaged values, and for versions that are asked for by
+//! their positions.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::{
+    Store, StoreError,
+    copy::CopiedChange,
+    gaps::{revision_of, revisions},
+    import::COMPACTED_VERSION,
+    record::{LoggedChange, Version, damaged},
+    repair::{STEP_ENTRIES, VERSIONS_MAX},
+    repair_messages::{Answer, Question, Wanted},
+    repair_progress::PointerSearch,
+};
+use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
+
+/// What can be read of an entry whose value is damaged.
+pub(super) struct DamagedEntry {
+    pub head: Head,
+    /// Empty for an entry of `Past`, which does not have it.
+    pub user_key: Bytes,
+    /// Without its value.
+    pub version: Version,
+}
+
+impl<K: Kv> Store<K> {
+    /// Takes a step of the search for pointers. At its end, the entries without one are removed.
+    pub(super) fn search_pointers(&mut self) -> Result<bool, StoreError> {
+        let Some(mut search) = self.repair.search.take() else { return Ok(false) };
+        let rest = Span { start: search.next.clone(), end: None };
+        let entries =
+            self.overlay.scan_heads(Space::Log, rest.clone(), Direction::Forward).take(STEP_ENTRIES);
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        if self.overlay.gaps.check(Space::Log, &rest).is_err() {
+            // A lost change may point to any of them.
+            return Ok(true);
+        }
+
+        let Some((last, _)) = entries.last() else {
+            for (space, key) in search.unused {
+                self.give_up_compacted(space, key);
+            }
+            return Ok(true);
+        };
+        search.next = successor(last);
+
+        for entry in entries {
+            let change = LoggedChange::decode_head(entry).map_err(damaged(Space::Log))?;
+            if let Some(pointer) = change.previous {
+                let space = if pointer.in_past { Space::Past } else { Space::Log };
+                search.unused.remove(&(space, pointer.position.key()));
+            }
+        }
+        if !search.unused.is_empty() {
+            self.repair.search = Some(search);
+        }
+        Ok(true)
+    }
+
+    /// The sweep never removes a version whose pointer was lost, and nobody else has kept it. So a
+    /// compacted one that nobody has supplied is removed, and the walk for a gap finds out whether
+    /// a pointer still leads there. If its error may pass, that has to be known first.
+    fn review_unanswered(&mut self) -> Result<(), StoreError> {
+        let passed = self.state.compacted.min(self.state.swept.main);
+        let mut search = PointerSearch { next: revisions(passed, passed).start, ..PointerSearch::default() };
+
+        for (space, key) in std::mem::take(&mut self.repair.unanswered) {
+            if space == Space::Current || revision_of(&key) >= passed {
+                continue;
+            }
+            match self.overlay.engine.get(space, &key) {
+                Err(error) if error.may_pass() => {
+                    if !self.is_newest_version(space, &key)? {
+                        search.unused.insert((space, key));
+                    }
+                }
+                Err(_) => self.give_up_compacted(space, key),
+                Ok(_) => self.values.remove(space, key),
+            }
+        }
+        if !search.unused.is_empty() {
+            self.repair.search = Some(search);
+        }
+        Ok(())
+    }
+
+    /// Whether a damaged entry may be the change that has written the newest version of its key.
+    fn is_newest_version(&self, space: Space, key: &Bytes) -> Result<bool, StoreError> {
+        let Some(DamagedEntry { user_key, version, .. }) = self.head_of_damaged(space, key)? else {
+            return Ok(true);
+        };
+        if space != Space::Log {
+            return Ok(false);
+        }
+        Ok(match self.overlay.newest(&user_key, false)? {
+            Some(newest) => {
+                Version::decode_position(&newest).map_err(damaged(Space::Current))? == version.position
+            }
+            None => self.overlay.gaps.contains(Space::Current, &user_key),
+        })
+    }
+
+    fn give_up_compacted(&mut self, space: Space, key: Bytes) {
+        let revision = revision_of(&key);
+        let compacted = self.state.compacted;
+        assert!(
+            matches!(space, Space::Log | Space::Past) && revision < compacted,
+            "expected history from before revision {compacted}, found revision {revision} in {space:?}"
+        );
+        self.overlay.remove(space, key.clone());
+        self.add_past_gap(revisions(revision, revision + 1));
+        self.values.remove(space, key);
+    }
+
+    /// Drops the next values that are no longer damaged, and asks for the others.
+    pub(super) fn check_values(&mut self) -> Result<bool, StoreError> {
+        self.review_unanswered()?;
+        if self.repair.search.is_some() {
+            return Ok(true);
+        }
+
+        self.repair.has_new_values = false;
+        let after = self.repair.last_value.clone().map_or(Bound::Unbounded, Bound::Excluded);
+        let entries = self.values.entries.range((after, Bound::Unbounded)).take(VERSIONS_MAX);
+        let entries = Vec::from_iter(entries.cloned());
+        let mut wanted = Vec::new();
+
+        for (space, key) in &entries {
+            match self.head_of_damaged(*space, key)? {
+                Some(DamagedEntry { user_key, version, .. }) => {
+                    wanted.push(Wanted { space: *space, key: user_key, position: version.position });
+                }
+                None => self.values.remove(*space, key.clone()),
+            }
+        }
+
+        self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+        if let Some(walk) = &mut self.repair.walk {
+            walk.after_step = None;
+        }
+        Ok(!entries.is_empty())
+    }
+
+    /// What can be read of an entry whose value is damaged; `None` if it is sound or gone.
+    pub(super) fn head_of_damaged(
+        &self,
+        space: Space,
+        key: &Bytes,
+    ) -> Result<Option<DamagedEntry>, StoreError> {
+        // The overlay may have a copy of what the engine has lost.
+        let engine = &self.overlay.engine;
+        let Some(head) = engine.get_head(space, key)?.filter(|head| head.omitted_bytes > 0) else {
+            return Ok(None);
+        };
+        match engine.get(space, key).map_err(StoreError::from) {
+            Ok(_) => return Ok(None),
+            Err(error) if error.is_damage() => {}
+            Err(error) => return Err(error),
+        }
+
+        let (user_key, version) = match space {
+            Space::Log => {
+                let change =
+                    LoggedChange::decode((key.clone(), head.bytes.clone())).map_err(damaged(space))?;
+                (change.key, change.version.unwrap_or_default())
+            }
+            Space::Current => (key.clone(), head.bytes.clone()),
+            _ => (Bytes::new(), head.bytes.clone()),
+        };
+        let version = Version::decode_current(version).map_err(damaged(space))?;
+        Ok(Some(DamagedEntry { head, user_key, version }))
+    }
+
+    pub(super) fn take_versions(&mut self, wanted: &[Wanted], answer: Answer) -> Result<bool, StoreError> {
+        let mut is_useful = false;
+        for (CopiedChange { position, version, .. }, _) in answer.changes {
+            let Some(version) = version else { continue };
+            for wanted in wanted.iter().filter(|wanted| wanted.position == position) {
+                self.restore_version(wanted, &version)?;
+                is_useful = true;
+            }
+        }
+        Ok(is_useful)
+    }
+
+    /// Writes the value of a version wherever it is damaged. Returns whether it was anywhere.
+    /// `user_key` is empty if it is not known.
+    pub(super) fn restore_value(&mut self, user_key: &Bytes, version: &Version) -> Result<bool, StoreError> {
+        let at = version.position.key();
+        let bare = Version { value: Bytes::new(), ..version.clone() };
+        let restored_before = self.restored;
+        // The entries of a version share their value in the engine, and so its damage.
+        for (space, key) in [(Space::Current, user_key), (Space::Log, &at), (Space::Past, &at)] {
+            if key.is_empty() {
+                continue;
+            }
+            let Some(found) = self.head_of_damaged(space, key)? else { continue };
+            let fits = found.version == bare && found.head.omitted_bytes == version.value.len();
+            if fits {
+                self.overlay.put(space, key.clone(), [&found.head.bytes[..], &version.value].concat().into());
+                self.values.remove(space, key.clone());
+                self.restored += 1;
+            }
+        }
+        Ok(self.restored > restored_before)
+    }
+
+    fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
+        self.restore_value(&wanted.key, version)?;
+        let at = version.position.key();
+        let is_walked = self.repair.walk.as_ref().is_some_and(|walk| walk.after_step.is_some());
+        if is_walked && self.overlay.get_head(wanted.space, &at)?.is_none() {
+            // A change that only a pointer leads to needs no pointer of its own.
+            let put = LoggedChange::encode_put(
+                &mut self.overlay.arena,
+                Some(COMPACTED_VERSION),
+                &wanted.key,
+                version,
+            );
+            let (_, entry) = if wanted.space == Space::Log { put.logged } else { put.current };
+            self.overlay.put(wanted.space, at, entry);
+            self.restored += 1;
+        } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
+            // It is gone by now, or the answer does not fit. Neither must be asked for again at
+            // once.
+            self.repair.pass_value(Some(wanted.entry()));
+        }
+        Ok(())
+    }
+}
