@@ -48,6 +48,12 @@ pub trait File: Send + Sync + fmt::Debug {
 /// Writes all of `bytes`, which are whole blocks. After a short write it continues at the last
 /// whole block, so that direct writes stay aligned.
 pub(super) fn write_blocks(file: &dyn File, bytes: &[u8], offset: u64) -> io::Result<()> {
+    assert!(
+        bytes.len().is_multiple_of(BLOCK_BYTES) && offset.is_multiple_of(BLOCK_BYTES as u64),
+        "expected whole blocks, found {} bytes at offset {offset}",
+        bytes.len()
+    );
+
     let mut done = 0;
     while done < bytes.len() {
         match file.write_at(&bytes[done..], offset + done as u64) {

@@ -260,6 +260,7 @@ impl Log {
             self.push(FrameKind::Record, index, payload.as_ref());
             self.next = self.next.after(1);
         }
+        self.assert_within_segment(END_RESERVE_BYTES);
 
         if self.tail.waiting_bytes() >= WAITING_BYTES_MAX {
             self.write()?;
@@ -286,6 +287,7 @@ impl Log {
         self.check_usable()?;
         self.write()?;
         self.sync_file()?;
+        self.assert_all_durable();
         Ok(self.durable_to)
     }
 
@@ -420,6 +422,14 @@ impl Log {
     }
 
     fn push_mark(&mut self, kind: FrameKind) {
+        // A scan refuses a segment with a mark that is ahead of the records before it.
+        assert!(
+            (self.marked_to..=self.next).contains(&self.durable_to),
+            "expected a mark from record {} to {}, found {}",
+            self.marked_to,
+            self.next,
+            self.durable_to
+        );
         let index = (self.next.0 - self.active().first.0) as u32;
         self.push(kind, index, &self.durable_to.0.to_le_bytes());
         self.marked_to = self.durable_to;
@@ -434,6 +444,8 @@ impl Log {
         if self.tail.waiting_bytes() == 0 {
             return Ok(());
         }
+        // A write beyond the prepared blocks would need room on the disk, and a sync of metadata.
+        self.assert_within_segment(0);
         let (blocks, offset) = self.tail.blocks();
         let written = write_blocks(&*self.file, blocks, offset);
         self.fatal_if("writing", written)?;
@@ -443,6 +455,11 @@ impl Log {
     }
 
     fn sync_file(&mut self) -> Result<(), LogError> {
+        let waiting = self.tail.waiting_bytes();
+        assert_eq!(
+            waiting, 0,
+            "expected all records to be written before a sync, found {waiting} bytes waiting"
+        );
         if self.unsynced {
             let synced = self.file.sync();
             self.fatal_if("syncing", synced)?;
@@ -460,6 +477,7 @@ impl Log {
         self.write()?;
         self.sync_file()?;
 
+        self.assert_all_durable();
         let segment_bytes = self.options.segment_bytes as u64;
         let header = SegmentHeader { sequence, first: self.next, segment_bytes, ..*self.active() };
         let begun = write_header(&*file, &header);
@@ -472,6 +490,21 @@ impl Log {
         self.marked_to = self.next;
         self.pipeline.request(sequence + 1);
         Ok(())
+    }
+
+    /// The frames must end at least `reserve_bytes` before the end of the active segment.
+    fn assert_within_segment(&self, reserve_bytes: usize) {
+        let end = self.tail.end();
+        let end_max = self.active().segment_bytes as usize - reserve_bytes;
+        assert!(end <= end_max, "expected frames up to offset {end_max}, found them up to {end}");
+    }
+
+    fn assert_all_durable(&self) {
+        let Log { durable_to, next, .. } = self;
+        assert!(
+            durable_to == next,
+            "expected the records before {next} to be durable, found those before {durable_to}"
+        );
     }
 
     fn check_usable(&self) -> Result<(), LogError> {
