@@ -338,10 +338,20 @@ impl EngineState {
             (old_tables, snapshot.flushing.take())
         };
 
-        self.change(|status| status.durable = frozen.batches);
+        assert!(old_memtable.is_some(), "expected a memtable that is being flushed, found none");
+        self.advance_durable(frozen.batches);
         self.retired.add(old_tables, old_memtable);
         drop(frozen);
         self.retired.release();
+    }
+
+    /// The owner may drop its log for the durable batches, so their number must never fall.
+    fn advance_durable(&self, batches: u64) {
+        self.change(|status| {
+            let before = status.durable;
+            assert!(batches >= before, "expected at least {before} durable batches, found {batches}");
+            status.durable = batches;
+        });
     }
 
     /// Replaces the visible tables by others with the same content, which the collector has written.
@@ -530,6 +540,9 @@ impl EngineState {
 
     /// Replaces the content by another, which is durable.
     pub fn replace(&self, snapshot: FjallSnapshot) {
+        let in_memory = snapshot.memtable.entries() + snapshot.flushing.as_ref().map_or(0, Memtable::entries);
+        assert!(in_memory == 0, "expected content that is all on disk, found {in_memory} entries in memory");
+
         let (old, written) = {
             let visible = &mut *self.visible_mut();
             visible.frozen = visible.written;

@@ -195,6 +195,10 @@ impl FjallKv {
     ) -> Result<(), KvError> {
         let Prepared { number, generation, changes, lost, keeps_old } = prepared;
         assert!(keeps_old || lost.is_empty(), "expected an original for {lost:?}, found none");
+        // Without `CURRENT`, an opening tries the generations from the highest number down.
+        let live = self.format.live();
+        assert!(number > live, "expected a generation after {live}, found {number}");
+
         let mut memtable = Memtable::default();
         memtable.apply(changes);
         memtable.apply(record(&lost));

@@ -306,6 +306,11 @@ impl Generation {
         is_last: bool,
         ledger: Option<&[u8]>,
     ) -> Result<(), KvError> {
+        // Older programs accept format 3, and would know nothing of value files.
+        assert!(
+            ledger.is_none() || self.format.separates_values(),
+            "expected a ledger only in format 4, found one in format 3"
+        );
         if writes.is_empty() && ledger.is_none() {
             return Ok(());
         }

@@ -495,6 +495,9 @@ impl Reader for FjallStaging {
 /// Makes `CURRENT` name a generation. After a failure it may name that one or the one before, so
 /// both keep their files. The next opening removes the other.
 fn make_live(number: u64, generation: &Generation) -> Result<(), KvError> {
+    let expected = generation.sibling(number);
+    let found = generation.path();
+    assert!(found == expected, "expected to make {expected:?} live, found {found:?}");
     generation.retire(false);
     generation.format().make_live(number)
 }

@@ -253,6 +253,8 @@ impl<'f> Writer<'f> {
 
     /// Keeps the synced file. Without a tail there is none.
     pub fn keep(mut self) -> Option<WrittenFile> {
+        let waiting = self.piece.len();
+        assert!(waiting == 0, "expected a value file that is written, found {waiting} bytes waiting");
         // A writer removes only a file that it still has open.
         self.file.take()?;
         Some(WrittenFile { number: self.number, bytes: self.written })
