@@ -56,6 +56,7 @@ impl<K: Kv> Store<K> {
 
         self.flush()?;
         self.overlay.forget_history();
+        self.overlay.assert_content_flushed();
         let engine = self.overlay.engine.snapshot();
         let Taken { entries, is_last } = match space {
             Space::Log => {

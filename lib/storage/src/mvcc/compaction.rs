@@ -56,6 +56,10 @@ impl<K: Kv> Store<K> {
         }
 
         let end = self.sweep_end();
+        assert!(
+            end <= compacted + 1,
+            "expected to sweep at most up to revision {compacted}, found an end at {end}"
+        );
         if swept.main >= end {
             self.end_sweep();
             return Ok(Sweep::Done);

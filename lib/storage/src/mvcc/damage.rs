@@ -275,6 +275,8 @@ impl<K: Kv> Store<K> {
         excise: fn(&mut K, RecordLoss<'_>) -> Result<T, KvError>,
     ) -> Result<T, StoreError> {
         self.flush()?;
+        // An original that lacked a deletion would bring its key back.
+        self.overlay.assert_content_flushed();
         // These stay in the original, to whose gaps they belong.
         let records = self.deletion_records();
         let overlay = &mut self.overlay;

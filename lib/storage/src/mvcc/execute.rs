@@ -65,6 +65,15 @@ impl<'a, K: Reader> Execution<'a, K> {
     }
 
     pub fn finish(self) -> Executed {
+        if let Some(events) = &self.events {
+            let changes = self.changes as usize;
+            assert!(
+                events.len() == changes,
+                "expected an event for each of {changes} changes, found {}",
+                events.len()
+            );
+        }
+
         let revision = self.revision();
         let mut events = self.events.unwrap_or_default();
         use_first_previous(&mut events);

@@ -234,6 +234,10 @@ impl<T: Staging> Importer<T> {
         check_revision(revision, 0)?;
         self.state.revision = self.state.revision.max(revision);
         self.state.applied_index = applied_index;
+
+        // Such a state could not be read again.
+        let State { revision, compacted, .. } = self.state;
+        assert!(compacted <= revision, "expected a revision from {compacted} on, found {revision}");
         let state = self.state.encode_with(&RangeTombstones::default());
         self.overlay.put(Space::Meta, STATE_KEY, state);
         Ok(())

@@ -338,6 +338,15 @@ impl<K> Overlay<K> {
         self.changes[space as usize].iter()
     }
 
+    /// Work that takes the engine for the whole content needs it to have all keys, their history
+    /// and the leases. Changes of `Meta` and `Count` may still wait.
+    pub fn assert_content_flushed(&self) {
+        for space in Space::ALL.into_iter().filter(|space| !matches!(space, Space::Meta | Space::Count)) {
+            let waiting = self.changes[space as usize].len();
+            assert!(waiting == 0, "expected {space:?} to be flushed, found {waiting} changes waiting");
+        }
+    }
+
     /// The gaps that reads of a space must not pass.
     #[inline]
     fn guards(&self, space: Space) -> Option<&Gaps> {

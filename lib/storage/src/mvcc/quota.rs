@@ -92,6 +92,7 @@ impl<K: Kv> Store<K> {
 
     /// Takes the sum from the engine, or begins to count. The overlay must have no changes of keys.
     pub(super) fn load_size(&mut self) -> Result<(), StoreError> {
+        self.overlay.assert_content_flushed();
         let checksum = xxh3_64(&self.state.encode_with(&self.overlay.tombstones));
         let stored =
             self.overlay.get(Space::Meta, &SIZE_KEY)?.and_then(|value| StoredSize::decode(value).ok());
@@ -116,6 +117,7 @@ impl<K: Kv> Store<K> {
 
     /// Begins to count the engine's content. The overlay must have no changes of keys.
     pub(super) fn begin_count(&mut self) {
+        self.overlay.assert_content_flushed();
         let recount = Some(Recount::of(self.overlay.engine.snapshot(), self.state));
         self.overlay.sum_bytes = 0;
         self.overlay.spans = SpanSums::default();

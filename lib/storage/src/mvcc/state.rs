@@ -75,6 +75,12 @@ impl State {
         self.compacted.min(self.swept.main + swept_in_part)
     }
 
+    /// The applied index and the compacted revision of a store never fall.
+    pub fn assert_follows(&self, earlier: &State) {
+        let follows = self.applied_index >= earlier.applied_index && self.compacted >= earlier.compacted;
+        assert!(follows, "expected a state that follows {earlier:?}, found {self:?}");
+    }
+
     /// Encodes the state and the range tombstones.
     pub fn encode_with(&self, tombstones: &RangeTombstones) -> Bytes {
         let mut out = self.encode().to_vec();

@@ -31,7 +31,7 @@ use super::{
     execute::{Executed, Execution, attached_keys},
     gaps::Gaps,
     key_counts::{CountChange, KeyCounts, count},
-    overlay::{Overlay, caches},
+    overlay::{Ignored, Overlay, caches},
     range_tombstones::{RANGE_TOMBSTONES_MAX, RangeTombstone, RangeTombstones},
     record::{Lease, Position, damaged, lease_key, meta_key, split},
     repair_progress::Repair,
@@ -259,6 +259,10 @@ impl<K: Kv> Store<K> {
 
     /// Begins the operation at `index`, and returns what is needed to take it back.
     pub(super) fn begin_operation(&mut self, index: u64, operation: &Operation) -> Before {
+        // Only a sweep or a repair may read past gaps regardless of the tolerance.
+        let ignored = self.overlay.ignored;
+        assert!(ignored == Ignored::None, "expected an operation to ignore no gaps, found {ignored:?}");
+
         let applied_index = self.state.applied_index;
         self.skip(index);
 
@@ -359,6 +363,7 @@ impl<K: Kv> Store<K> {
     /// Writes everything since the last flush to the engine as one atomic batch. Later views show
     /// it; it is durable after [`Store::persist`].
     pub fn flush(&mut self) -> Result<(), StoreError> {
+        self.state.assert_follows(&self.flushed);
         self.put_damage();
         let has_changed = self.state != self.flushed || self.overlay.tombstones != self.flushed_tombstones;
         if has_changed || self.has_size_changed() {
@@ -394,7 +399,7 @@ impl<K: Kv> Store<K> {
     pub fn persist(&mut self) -> Result<u64, StoreError> {
         self.overlay.engine.persist()?;
         self.persisting.clear();
-        self.persisted_index = self.flushed.applied_index;
+        self.advance_persisted(self.flushed.applied_index);
         Ok(self.persisted_index)
     }
 
@@ -411,9 +416,20 @@ impl<K: Kv> Store<K> {
     pub fn persisted(&mut self) -> Result<u64, StoreError> {
         let reached = self.overlay.engine.persisted()?;
         while let Some(done) = self.persisting.pop_front_if(|oldest| oldest.sequence <= reached) {
-            self.persisted_index = done.applied_index;
+            self.advance_persisted(done.applied_index);
         }
         Ok(reached)
+    }
+
+    /// The owner drops its log up to this index, so it must neither fall nor pass the last flush.
+    fn advance_persisted(&mut self, index: u64) {
+        let persisted = self.persisted_index;
+        let flushed = self.flushed.applied_index;
+        assert!(
+            (persisted..=flushed).contains(&index),
+            "expected a durable index from {persisted} to {flushed}, found {index}"
+        );
+        self.persisted_index = index;
     }
 
     /// A snapshot of the flushed state, for readers on any thread.
@@ -589,7 +605,9 @@ impl<K: Kv> Store<K> {
     }
 
     pub(super) fn raise_compacted(&mut self, revision: Revision) {
-        let compacted = std::mem::replace(&mut self.state.compacted, revision);
+        let compacted = self.state.compacted;
+        assert!(revision >= compacted, "expected to compact at {compacted} or later, found {revision}");
+        self.state.compacted = revision;
         self.formerly_compacted = compacted;
         self.begin_sweep();
         self.sweep_from = None;
