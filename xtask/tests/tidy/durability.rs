@@ -12,7 +12,7 @@ const DURABLE: &[&str] = &[
     "lab/available-server/src/server/",
     "lib/storage/src/",
     "lib/transport/src/",
-    "program/cli-support/src/log/",
+    "lib/cli-support/src/log/",
     "database/startup/src/serving",
     "database/ctl/src/commands/snapshot",
     "program/synod/src/commands/snapshot",

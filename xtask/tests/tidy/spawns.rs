@@ -13,7 +13,7 @@ const SERVING: &[&str] = &[
     "database/datadir/src/",
     "lib/storage/src/",
     "lib/web/src/",
-    "program/cli-support/src/log/",
+    "lib/cli-support/src/log/",
     "database/startup/src/serving",
     "database/cluster-pages/src/",
     "lab/check-pages/src/",
@@ -99,8 +99,8 @@ const KNOWN: &[(&str, usize, &str)] = &[
         "the log has no more warnings of an expiry, and the metric stays",
     ),
     ("database/startup/src/serving/local.rs", 1, "the crashed member is started again"),
-    ("program/cli-support/src/log/queue.rs", 1, "one line is dropped"),
-    ("program/cli-support/src/log/rotating_file.rs", 1, "the next rotation tidies up"),
+    ("lib/cli-support/src/log/queue.rs", 1, "one line is dropped"),
+    ("lib/cli-support/src/log/rotating_file.rs", 1, "the next rotation tidies up"),
     ("database/startup/src/serving/shutdown.rs", 1, "the process exits"),
 ];
 
