@@ -15,7 +15,7 @@ use crate::shard_map::ShardChange;
 use crate::times::Mark;
 use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 
-pub use crate::attributes::CLIENT_URLS_MAX;
+pub use crate::membership::attributes::CLIENT_URLS_MAX;
 
 /// The header has the level, the kind and four numbers. It is the same at every level.
 const HEADER_BYTES: usize = NUMBERS_OFFSET + 4 * size_of::<u64>();

@@ -66,7 +66,6 @@
 //! The deprecated types at the root of the crate, such as [`Node`] and [`Replica`], still work.
 //! They are adapters over those in [`node`] and [`replica`], and convert to them with [`From`].
 
-mod attributes;
 pub mod auth;
 pub mod backup;
 pub mod change;
@@ -87,30 +86,25 @@ mod metadata;
 pub mod move_state;
 #[doc(hidden)]
 pub mod moving;
-mod named_grants;
 pub mod node;
-#[doc(hidden)]
-pub mod outside_copy;
 pub mod peers;
 pub mod query;
 mod quota;
 mod released;
-mod remnant;
-mod repair_message;
+mod repair;
 pub mod replica;
 mod session;
 pub mod shard_map;
-mod shard_messages;
 #[doc(hidden)]
 pub mod times;
-pub mod votes;
 pub mod watch;
 
-pub use attributes::Attributes;
 pub use cluster::{Alarm, AlarmKind, ClusterState, Comparison, MemberChange};
 pub use flaws::{DamageFlaw, Flaws, ShardFlaw};
 pub use lessor::LeaseTime;
 pub use level::Level;
+pub use membership::attributes::Attributes;
+pub use membership::votes;
 pub use membership::{
     ListedMember, MEMBERS_MAX, MemberList, MembershipAction, MembershipChange, MembershipRefusal, Observed,
     PEER_URLS_MAX, VOTERS_MAX,
@@ -120,6 +114,8 @@ pub use node::{Applied, GroupConfig, MemberMessage};
 pub use query::{Answer, Consistency, Query};
 #[allow(deprecated)]
 pub use released::root::*;
+#[doc(hidden)]
+pub use repair::outside_copy;
 #[doc(hidden)]
 pub use replica::Repetition;
 pub use replica::{

@@ -210,11 +210,11 @@ pub const STEPS: &[Step] = &[
     step(Last, "move-faults", 45, "a move survives killed leaders, and each cure of the manual works")
         .runs("torture move --program <synod>")
         .needs(&[ETCD, ETCDCTL, IP, OPENSSL])
-        .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "live-move.md"]),
+        .after_changes(&["src/moving/", "engine/source/", "/move_state/", "/mirror.rs", "live-move.md"]),
     step(Last, "standby", 8, "a standby keeps the history of a primary with real faults")
         .runs("torture torture --short --standby --only kill,pause --slowdown 4 --program <synod>")
         .needs(&[IP, MKFS, STRACE])
-        .after_changes(&["src/moving/", "engine/source/", "/move_state.rs", "/mirror.rs", "/standby.rs"]),
+        .after_changes(&["src/moving/", "engine/source/", "/move_state/", "/mirror.rs", "/standby.rs"]),
     step(Last, "browser", 8, "the web pages work in a browser")
         .runs("xtask browser --program <synod>")
         .needs(&[CHROMIUM, NODE, PYTHON])

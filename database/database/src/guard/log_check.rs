@@ -19,7 +19,7 @@ use synod_storage::mvcc::StoreError;
 use crate::codec::{Codec, decode, unknown_version};
 use crate::metadata::{META_HELD, META_POINT, decode_point};
 use crate::node::{Node, Write};
-use crate::remnant::Remnant;
+use crate::repair::remnant::Remnant;
 
 /// How far a log has reached. All but `records` and `durable` may include writes that were not
 /// durable yet.

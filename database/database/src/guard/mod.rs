@@ -40,7 +40,7 @@ use crate::codec::{Codec, decode, record, variants};
 use crate::lives::{Credentials, Lives, Mismatch, Sighting};
 use crate::peers::Roster;
 
-pub use crate::remnant::Remnant;
+pub use crate::repair::remnant::Remnant;
 #[doc(hidden)]
 pub use advice::advised_member;
 pub use advice::{Advice, advice};

@@ -6,7 +6,7 @@ use synod_storage::mvcc::{LeaseId, Outcome, Revision, StoreError};
 
 use crate::auth::AuthError;
 use crate::change::Change;
-use crate::outside_copy::Receipt;
+use crate::repair::outside_copy::Receipt;
 use crate::shard_map::ShardError;
 use crate::watch::{WatchControl, WatchOutput};
 use crate::{Answer, Consistency, LeaseTime, MembershipRefusal, Query};

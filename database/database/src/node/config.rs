@@ -8,7 +8,7 @@ use synod_storage::mvcc::LeaseId;
 
 use crate::detector::DetectorFlaw;
 use crate::limits::CHANGE_BYTES_MAX;
-use crate::remnant::Remnant;
+use crate::repair::remnant::Remnant;
 use crate::{Flaws, Level, VoteConfig};
 
 /// The configuration of a node. Begin with [`NodeConfig::new`].

@@ -12,10 +12,10 @@ use synod_storage::mvcc::{CopyCursor, LeaseId, RangeRequest, Revision};
 use crate::auth::{Caller, Login};
 use crate::change::ChangeName;
 use crate::decided::Decided;
-use crate::outside_copy::Offer;
-use crate::repair_message::RepairMessage;
+use crate::repair::message::RepairMessage;
+use crate::repair::outside_copy::Offer;
+use crate::shard_map::messages::ShardMessages;
 use crate::shard_map::{Holders, NO_KEYS, ShardChange};
-use crate::shard_messages::ShardMessages;
 use crate::watch::WatchControl;
 use crate::{Consistency, Level, Query};
 

@@ -6,8 +6,8 @@ use synod_raft as raft;
 use synod_storage::mvcc::LeaseId;
 
 use crate::detector::Probe;
-use crate::repair_message::RepairMessage;
-use crate::shard_messages::ShardMessages;
+use crate::repair::message::RepairMessage;
+use crate::shard_map::messages::ShardMessages;
 use crate::{LeaseTime, Level};
 
 /// A message between nodes.

@@ -34,8 +34,8 @@ pub use self::driver::{Event, Timer, Write};
 pub use self::job::{Applied, Done, Job, ShardStatus};
 pub use self::message::{MemberMessage, Message};
 pub use self::wire::WIRE_VERSION;
-pub use crate::repair_message::RepairMessage;
-pub use crate::shard_messages::ShardMessages;
+pub use crate::repair::message::RepairMessage;
+pub use crate::shard_map::messages::ShardMessages;
 
 /// A member that has lost data skips this many boot numbers. Its last boots may have proposed
 /// changes that are still on their way to the log.

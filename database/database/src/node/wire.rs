@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{MemberMessage, Message, Write};
 use crate::codec::{Codec, decode, envelopes, record};
-use crate::shard_messages::ShardMessages;
+use crate::shard_map::messages::ShardMessages;
 use crate::{LeaseTime, Level};
 
 /// The version of the encoding of messages and writes.

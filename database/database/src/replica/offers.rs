@@ -9,7 +9,7 @@ use super::state::{State, expect_engine, unless_damaged};
 use crate::backup::Record;
 use crate::moving::witness;
 use crate::node::Node;
-use crate::outside_copy::{Offer, OutsideCopy, Receipt};
+use crate::repair::outside_copy::{Offer, OutsideCopy, Receipt};
 
 /// Restores what an offer has, durably. An error is a refusal, and has changed nothing.
 pub(super) fn take<K: Kv>(

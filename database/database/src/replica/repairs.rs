@@ -53,8 +53,8 @@ use super::snapshots::Snapshots;
 use super::state::{State, expect_engine, unless_damaged};
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
-use crate::outside_copy::{Offer, Receipt};
-use crate::repair_message::{Repair, Response, Standing, name_of};
+use crate::repair::message::{Repair, Response, Standing, name_of};
+use crate::repair::outside_copy::{Offer, Receipt};
 use crate::shard_map::SpanSet;
 
 /// How often the engine is asked whether it has examined its tables, and a member that is behind

@@ -30,7 +30,7 @@ use super::base::Base;
 use super::sharding::Sharding;
 use super::snapshots::{Installation, Snapshots};
 use crate::node::{Done, Node, RepairMessage};
-use crate::repair_message::{ChunkRequest, Repair, StoreChunk};
+use crate::repair::message::{ChunkRequest, Repair, StoreChunk};
 
 /// The first wait for a chunk. It doubles, in case the link or the member is only slow.
 const CHUNK_TIME: Duration = Duration::from_secs(1);

@@ -16,8 +16,8 @@ use super::pace::{self, Pace, Trail, UNLIMITED};
 use super::state::{PersistedKeys, State};
 use crate::ShardFlaw;
 use crate::node::{Done, Node, ShardStatus};
+use crate::shard_map::messages::LoadReport;
 use crate::shard_map::{Condition, CopyProgress, Plan, Report, ShardChange};
-use crate::shard_messages::LoadReport;
 
 /// A request waits up to this multiple of its patience for a replica that works off a backlog.
 const BACKLOG_PATIENCES: u32 = 10;

@@ -36,8 +36,8 @@ use crate::metadata::{
     self, META_CLUSTER, META_HELD, META_MEMBERS, META_MEMBERSHIP, META_POINT, META_SESSIONS, META_UNHELD,
     held_keys_of, is_local,
 };
+use crate::move_state::named_grants::META_GRANTS;
 use crate::move_state::{GUESSED_TTL, META_MOVE, META_PROOFS, UNKNOWN_TTL};
-use crate::named_grants::META_GRANTS;
 use crate::shard_map::{
     Division, KeySample, META_ABANDONED, META_COMPARISON, META_INTENTS, META_SHARDS, SpanSet,
 };

@@ -26,7 +26,7 @@ use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::metadata::{META_SESSIONS, is_local};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
-use crate::repair_message::StoreChunk;
+use crate::repair::message::StoreChunk;
 use crate::session::Sessions;
 use crate::{DamageFlaw, Level, ShardFlaw};
 

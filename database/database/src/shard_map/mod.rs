@@ -19,6 +19,7 @@ mod invariants;
 #[doc(hidden)]
 pub mod layout;
 mod members;
+pub(crate) mod messages;
 pub mod placement;
 mod plan;
 pub(crate) mod planner;

@@ -8,8 +8,8 @@ use super::Group;
 use crate::Level;
 use crate::node::effects::Fx;
 use crate::node::{Job, Message, RepairMessage, Timer};
-use crate::remnant::{MissingEntries, Remnant};
-use crate::repair_message::Repair;
+use crate::repair::message::Repair;
+use crate::repair::remnant::{MissingEntries, Remnant};
 
 pub(in crate::node) struct LogRepair {
     /// What is left of this member's damaged log. `None` if it is sound, or Raft has recovered.

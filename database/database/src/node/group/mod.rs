@@ -52,7 +52,7 @@ use super::{
 use crate::auth::Caller;
 use crate::change::{Change, Envelope};
 use crate::detector::Detector;
-use crate::repair_message::{Repair, RepairMessage};
+use crate::repair::message::{Repair, RepairMessage};
 use crate::shard_map::ShardChange;
 use crate::{Consistency, Level};
 

@@ -30,8 +30,8 @@ use crate::change::Change;
 use crate::codec::Codec;
 use crate::node::effects::Fx;
 use crate::node::{Message, ShardStatus};
+use crate::shard_map::messages::{ShardMessage, ShardMessages};
 use crate::shard_map::{Holders, ShardChange, ShardError};
-use crate::shard_messages::{ShardMessage, ShardMessages};
 use crate::{Level, MembershipAction, Observed};
 
 /// The log is large from its bound divided by this. The rest of it is the time for the copies.

@@ -1,4 +1,4 @@
-//! The leader's care for the [votes](crate::votes): it gives those of silent members, and free
+//! The leader's care for the [votes](crate::membership::votes): it gives those of silent members, and free
 //! ones, to observers. In a divided keyspace, whose members report their zones, it also spreads the
 //! votes over these, and moves those of members that are announced as away.
 //!

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use synod_machine::{Mono, NodeId};
 
-use crate::repair_message::{Response, Standing};
+use crate::repair::message::{Response, Standing};
 
 /// How long all members must have refused held history before it is given up. A member that seems
 /// sound may have found its damage only by the question, and the error of a damaged one may pass.

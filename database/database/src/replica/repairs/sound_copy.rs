@@ -10,7 +10,7 @@ use synod_storage::kv::Kv;
 use super::in_vain::Round;
 use super::others::has_other_copies;
 use crate::flaws::DamageFlaw;
-use crate::repair_message::Standing;
+use crate::repair::message::Standing;
 use crate::replica::base::Base;
 
 /// The search for a sound copy of this member's keys.

@@ -17,7 +17,7 @@ use super::others::{is_last_copy, members, other_appliers, peers};
 use super::{Questions, resume};
 use crate::flaws::DamageFlaw;
 use crate::node::Node;
-use crate::repair_message::Standing;
+use crate::repair::message::Standing;
 use crate::replica::base::Base;
 use crate::replica::sharding::Sharding;
 use crate::replica::state::expect_engine;

@@ -18,8 +18,8 @@ use synod_storage::mvcc::{CopyCursor, CopyPage, Revision, StoreError};
 use super::calls::{Calls, Owner};
 use crate::node::{Node, Reply};
 use crate::replica::base::Base;
+use crate::shard_map::messages::{Request, Response, ShardMessage};
 use crate::shard_map::{ShardError, SpanSet};
-use crate::shard_messages::{Request, Response, ShardMessage};
 
 /// A page is about no more shards than have first keys of this number of bytes together.
 const STARTS_BYTES_MAX: usize = 256 << 10;

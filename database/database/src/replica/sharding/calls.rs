@@ -19,7 +19,7 @@ use crate::node::{Done, Node};
 use crate::replica::ReplicaConfig;
 use crate::replica::base::Base;
 use crate::replica::state::State;
-use crate::shard_messages::{CallName, Request, Response, ShardMessage, ShardMessages};
+use crate::shard_map::messages::{CallName, Request, Response, ShardMessage, ShardMessages};
 
 /// The most requests that wait until this member has applied their entries.
 const PARKED_MAX: usize = 65_536;

@@ -21,8 +21,8 @@ use super::calls::{Calls, Owner};
 use crate::node::Node;
 use crate::replica::base::Base;
 use crate::replica::state::{State, expect_engine};
+use crate::shard_map::messages::{Request, Response};
 use crate::shard_map::{CopyProgress, SpanSet};
-use crate::shard_messages::{Request, Response};
 use crate::{ShardFlaw, ShardingConfig};
 
 /// The most shards that a member copies at a time.

@@ -37,7 +37,7 @@ use self::calls::{Calls, Ended, Owner, ReturnAddress};
 use super::base::Base;
 use super::state::{State, expect_engine};
 use crate::node::{Done, Node};
-use crate::shard_messages::{Request, Response, ShardMessage, ShardMessages};
+use crate::shard_map::messages::{Request, Response, ShardMessage, ShardMessages};
 
 /// Once its responses have the size of so many pieces, a job leaves the other requests for later.
 /// Thousands of requests may become due together, each for a page.

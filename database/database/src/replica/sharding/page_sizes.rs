@@ -15,7 +15,7 @@ use synod_storage::kv::Kv;
 
 use crate::ShardingConfig;
 use crate::replica::state::State;
-use crate::shard_messages::Request;
+use crate::shard_map::messages::Request;
 
 /// The size of the first page from a member, in bytes.
 const FIRST_BYTES: usize = 64 << 10;

@@ -8,7 +8,7 @@ use synod_storage::kv::Kv;
 use synod_storage::mvcc::{CopyCursor, Revision};
 
 use crate::replica::state::State;
-use crate::shard_messages::Response;
+use crate::shard_map::messages::Response;
 
 /// A request holds the sweep for this multiple of the patience, so that a receiver can restart.
 const PINNED_PATIENCES: u32 = 4;

@@ -12,9 +12,9 @@ use crate::node::{Done, Node};
 use crate::replica::base::Base;
 use crate::replica::reports::Reports;
 use crate::replica::state::State;
+use crate::shard_map::messages::{Fitness, LoadReport, ShardMessage};
 use crate::shard_map::planner::{MemberSignals, Planner, Quotas, ShardSignals, Signals, Situation};
 use crate::shard_map::{Assessment, AutoMode, Condition, Obstacles, Shard, ShardChange, ShardLoad, Step};
-use crate::shard_messages::{Fitness, LoadReport, ShardMessage};
 use crate::{Alarm, AlarmKind};
 
 /// The reports of a member between two reports of its load.

@@ -23,7 +23,7 @@ use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::replica::base::Base;
 use crate::replica::state::{State, expect_engine};
 use crate::shard_map::ShardError;
-use crate::shard_messages::Response;
+use crate::shard_map::messages::Response;
 use crate::{Answer, Consistency, Query};
 
 /// The most reads that wait for other members.

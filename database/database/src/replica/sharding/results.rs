@@ -19,7 +19,7 @@ use crate::node::{Node, Refusal, Reply};
 use crate::replica::base::Base;
 use crate::replica::batch::Batch;
 use crate::replica::state::State;
-use crate::shard_messages::{Request, Response};
+use crate::shard_map::messages::{Request, Response};
 
 /// Results are kept for this multiple of the patience of their origins, which may lag.
 const KEPT_PATIENCES: u32 = 3;

@@ -9,7 +9,7 @@ use synod_storage::kv::{Span, successor};
 use synod_storage::mvcc::{KeyValue, LeaseId, RangeRequest, RangeResponse, Revision};
 
 use crate::shard_map::ShardMap;
-use crate::shard_messages::{PageRequest, Request, bytes_of};
+use crate::shard_map::messages::{PageRequest, Request, bytes_of};
 
 /// The most pages of one scan that are requested at a time.
 const PAGES_AT_ONCE_MAX: usize = 8;

@@ -8,7 +8,7 @@ use synod_storage::mvcc::{
 
 use crate::ShardFlaw;
 use crate::replica::state::{State, expect_engine, unless_damaged};
-use crate::shard_messages::{EventsRequest, PageRequest, Response, bytes_of};
+use crate::shard_map::messages::{EventsRequest, PageRequest, Response, bytes_of};
 
 /// The most keys in a page that is read backward. Their size is known only afterwards.
 const BACKWARD_KEYS_MAX: u64 = 64;

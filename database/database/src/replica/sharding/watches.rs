@@ -24,8 +24,8 @@ use crate::ShardFlaw;
 use crate::node::Node;
 use crate::replica::base::{Base, reply_to_watches};
 use crate::replica::reports::Cover;
+use crate::shard_map::messages::{EventsRequest, Request, Response};
 use crate::shard_map::{ShardMap, SpanSet};
-use crate::shard_messages::{EventsRequest, Request, Response};
 use crate::watch::{Fetched, Hub, HubOutput, Serial, bytes_of};
 
 /// Watches share a fetch if they are at most this number of revisions apart.

@@ -15,12 +15,12 @@ use crate::auth::UserChange;
 use crate::change::{Change, Envelope};
 use crate::codec::Codec;
 use crate::decided::leases_of;
+use crate::move_state::named_grants::META_GRANTS;
 use crate::move_state::{
     Fence, GUESSED_TTL, META_MOVE, META_PROOFS, MoveChange, MoveState, Phase, Proofs, Step, UNKNOWN_TTL,
 };
 use crate::moving::Room;
 use crate::moving::witness::{self, Witness};
-use crate::named_grants::META_GRANTS;
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::{AbandonedRange, Batch};
 

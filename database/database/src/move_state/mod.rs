@@ -1,6 +1,8 @@
 //! The replicated state of a [move](crate::moving) from another cluster, the *source*, and the
 //! entries that change it. The source of a standby keeps its fences here too.
 
+pub(crate) mod named_grants;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +14,7 @@ use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision, StoreError, V
 use crate::auth::UserChange;
 use crate::codec::{decode_stored, record, variants};
 use crate::level::Level;
-use crate::named_grants::{META_GRANTS, NamedGrants};
+use crate::move_state::named_grants::{META_GRANTS, NamedGrants};
 
 pub(crate) const META_MOVE: &[u8] = b"move";
 pub(crate) const META_PROOFS: &[u8] = b"move proofs";

@@ -16,10 +16,13 @@
 //! - Until the first change there is no list, and the members are those that founded the cluster.
 //!   Each change names them, and the first one begins with them.
 //! - The id of a removed member never returns: its votes and its data are void.
-//! - Members beyond five are observers ([`votes`](crate::votes)). They count for no majority, so
+//! - Members beyond five are observers ([`votes`](crate::membership::votes)). They count for no majority, so
 //!   they come and go whichever members are down.
 //!
 //! The checks are those of etcd, in etcd's order.
+
+pub(crate) mod attributes;
+pub mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@ use synod_raft::{Configuration, Index, SnapshotMeta};
 
 use crate::Level;
 use crate::codec::{record, variants};
-use crate::remnant::MissingEntries;
+use crate::repair::remnant::MissingEntries;
 
 /// A message between replicas about a repair. It may be lost, repeated and delayed.
 #[derive(Clone, PartialEq, Eq, Hash)]
