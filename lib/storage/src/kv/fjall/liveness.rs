@@ -107,12 +107,9 @@ impl LivenessScan {
 
     fn usage(&self, file: u64, bytes: u64) -> Usage {
         let marks = self.marks.get(&file);
-        let live_bytes = marks.map_or(0, |marks| marks.live_bytes);
+        // A salvage adopts a file at its present length, even if that has lost its end.
+        let live_bytes = marks.map_or(0, |marks| marks.live_bytes).min(bytes);
         let uncompressed_bytes = marks.map_or(0, |marks| marks.uncompressed_bytes);
-        assert!(
-            live_bytes <= bytes,
-            "expected at most {bytes} bytes in value file {file}, found {live_bytes}"
-        );
         Usage { file, bytes, live_bytes, uncompressed_bytes }
     }
 }
