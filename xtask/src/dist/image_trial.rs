@@ -17,6 +17,8 @@ use super::Release;
 
 /// The longest wait for a step. An emulator makes the program many times slower.
 const WAIT_MAX: Duration = Duration::from_secs(120);
+/// The place of an emulator in the container, whose root has no mount point for it.
+const EMULATOR: &str = "/dev/emulator";
 
 /// An unpacked image, and one volume for its working directory.
 struct Container {
@@ -91,7 +93,7 @@ impl Container {
         match &self.emulator {
             // The emulator does not search `PATH`.
             Some(emulator) => {
-                command.arg("--ro-bind").arg(emulator).args(["/tmp/qemu", "/tmp/qemu", "/usr/bin/synod"])
+                command.arg("--ro-bind").arg(emulator).args([EMULATOR, EMULATOR, "/usr/bin/synod"])
             }
             None => command.args(texts("args")),
         };

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use synod_test_cluster::command::{cargo, run};
 use synod_test_cluster::repository;
 
-use super::manual::LIBRARIES_PAGE;
+use super::{LIBRARIES_PAGE, libraries_in};
 
 /// Documents the libraries that the manual lists, and returns the folder of their pages.
 pub fn render() -> anyhow::Result<PathBuf> {
@@ -19,9 +19,4 @@ pub fn render() -> anyhow::Result<PathBuf> {
     }
     run(doc.env("CARGO_TARGET_DIR", &folder).current_dir(repository::root()))?;
     Ok(folder.join("doc"))
-}
-
-/// The folders below `lib` with which the rows of a page's tables begin.
-pub fn libraries_in(page: &str) -> Vec<&str> {
-    page.lines().filter_map(|line| Some(line.strip_prefix("| `lib/")?.split_once("` |")?.0)).collect()
 }

@@ -7,11 +7,8 @@ use anyhow::Context as _;
 use synod_test_cluster::command::{run, words};
 use synod_test_cluster::repository;
 
-use super::api::libraries_in;
-use super::put;
+use super::{LIBRARIES_PAGE, libraries_in, put};
 
-/// The page that lists the libraries, without its extension.
-pub const LIBRARIES_PAGE: &str = "docs/build/libraries";
 /// The page whose tables give the order of all others.
 const CONTENTS: &str = "docs/README.md";
 const SETTINGS: &str = r#"[book]

@@ -17,7 +17,6 @@ use flate2::write::GzEncoder;
 use synod_test_cluster::command::{cargo, run};
 use synod_test_cluster::repository;
 
-use self::manual::LIBRARIES_PAGE;
 use crate::needs::{self, MDBOOK, WASM};
 
 /// As much as the main thread of a program has. The linker's default is 1 MiB.
@@ -37,6 +36,8 @@ const MODULE: &str = "static/module.bin";
 /// The pages load only the site's files. A static server sends no header that says so.
 const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'";
+/// The page that lists the libraries, without its extension.
+const LIBRARIES_PAGE: &str = "docs/build/libraries";
 /// The tags with which the text of a page begins, in the pages of mdBook and of rustdoc.
 const CONTENT_TAGS: [&str; 2] = ["<main>", r#"<section id="main-content" class="content">"#];
 
@@ -103,6 +104,11 @@ fn build() -> anyhow::Result<Vec<u8>> {
     ));
     run(build.env("CARGO_TARGET_DIR", &folder).current_dir(repository::root()))?;
     Ok(fs::read(folder.join(target).join("site/synod_site.wasm"))?)
+}
+
+/// The folders below `lib` with which the rows of a page's tables begin.
+fn libraries_in(page: &str) -> Vec<&str> {
+    page.lines().filter_map(|line| Some(line.strip_prefix("| `lib/")?.split_once("` |")?.0)).collect()
 }
 
 /// A page that leads on to `path`. `root` is the way from the page to the site's root.

@@ -75,7 +75,7 @@ const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
 /// batch's work. With more, batches are large, and further cores raise the rate.
 const INLINE_CLIENTS_MAX: usize = 128;
 /// While an alarm is raised, compacted history waits for a backup of at most this age.
-const BACKUP_AGE_WITH_ALARM_MAX: Duration = BACKUP_AGE_MAX.checked_div(12).unwrap();
+const BACKUP_AGE_WITH_ALARM_MAX: Duration = Duration::from_secs(BACKUP_AGE_MAX.as_secs() / 12);
 
 /// The queues of the threads, the waiting clients, and the state that is published for readers.
 pub struct Shared {
