@@ -224,7 +224,13 @@ fn save(
 ) -> Result<(), RequestError> {
     let directory = handle.config.data_dir.join("member");
     let is_divided = held_keys_of(view)?.is_some();
-    let pages = if is_divided { Some(Pages::new(handle, view, lost)?) } else { None };
+    let pages = if is_divided {
+        Some(Pages::new(handle, view, lost)?)
+    } else {
+        // A slow client must not keep the state of a stopped member alive.
+        drop(handle);
+        None
+    };
     match (format, pages) {
         (SnapshotFormat::Synod, pages) => {
             let pages = pages.map(|mut pages| move || Ok(pages.fetch()?.map(|(bytes, _)| bytes)));

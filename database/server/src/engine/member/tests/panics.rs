@@ -109,7 +109,7 @@ async fn the_watchdog_reports_a_stall_before_it_logs_it() {
     let data = tempfile::tempdir().unwrap();
     let mut member = Member::start(config(data.path()), Arc::default(), &Handle::current()).unwrap();
     // The test takes the place of the member's own watchdog.
-    member.threads.monitors.drain(..).map(|(_, own)| own).for_each(|own| own.join().unwrap());
+    member.threads.monitors.drain(..).map(|monitor| monitor.thread).for_each(|own| own.join().unwrap());
     let segments = Arc::new(Progress::default());
     segments.set_work(true);
     let mut watchdog = Watchdog::new(member.handle(), [segments, Arc::default()], Handle::current());
