@@ -56,10 +56,11 @@ pub const KINIT: Need = debian("kinit", "krb5-user");
 pub const MKFS: Need = debian("mkfs.ext4", "e2fsprogs");
 pub const OPENSSL: Need = debian("openssl", "openssl");
 pub const STRACE: Need = debian("strace", "strace");
+pub const SYSUSERS: Need = debian("systemd-sysusers", "systemd");
 pub const UMOCI: Need = debian("umoci", "umoci");
 
 /// The programs that a step does not get unless it declares them.
-const WITHHELD: [Need; 17] = [
+const WITHHELD: [Need; 18] = [
     BUBBLEWRAP,
     CHRONY,
     CURL,
@@ -76,6 +77,7 @@ const WITHHELD: [Need; 17] = [
     MKFS,
     OPENSSL,
     STRACE,
+    SYSUSERS,
     UMOCI,
 ];
 
@@ -144,7 +146,7 @@ impl Need {
 /// Installs what is missing if `CI=true` allows that, and then [checks](check) the needs.
 pub fn provide(needs: &[Need]) -> anyhow::Result<()> {
     if std::env::var_os("CI").is_some_and(|value| value == "true") {
-        install(&missing(needs))?;
+        install(&missing(needs));
     }
     check(needs)
 }
@@ -162,7 +164,8 @@ fn missing(needs: &[Need]) -> BTreeSet<Need> {
     missing
 }
 
-fn install(needs: &BTreeSet<Need>) -> anyhow::Result<()> {
+/// Goes on after a failure, which the check then reports as a missing need.
+fn install(needs: &BTreeSet<Need>) {
     let mut packages = Vec::new();
     let mut commands = Vec::new();
     for need in needs {
@@ -177,12 +180,15 @@ fn install(needs: &BTreeSet<Need>) -> anyhow::Result<()> {
     if !packages.is_empty() {
         let sudo = if rustix::process::geteuid().is_root() { "" } else { "sudo" };
         let apt = format!("{sudo} env DEBIAN_FRONTEND=noninteractive apt-get -qq");
-        run(&mut words(&format!("{apt} update")))?;
-        run(words(&format!("{apt} install -y --no-install-recommends"))
-            .args(packages)
-            .stdout(Stdio::null()))?;
+        let mut install = words(&format!("{apt} install -y --no-install-recommends"));
+        install.args(packages).stdout(Stdio::null());
+        commands.extend([words(&format!("{apt} update")), install]);
     }
-    commands.iter_mut().try_for_each(run)
+    for command in &mut commands {
+        if let Err(error) = run(command) {
+            println!("{error:#}");
+        }
+    }
 }
 
 /// `PATH`, with the folder in which Debian keeps servers.

@@ -3,7 +3,7 @@
 use crate::needs::{
     AUTHORITIES, BUBBLEWRAP, CARGO_DENY, CHROMIUM, CHRONY, CURL, CXX, ETCD, ETCDCTL, FAKETIME, GSS_SAMPLES,
     IP, JAVA, KADMIN, KDC, KINIT, LINUX_ARM64, MACOS_ARM64, MDBOOK, MKFS, NODE, Need, OPENSSL, PYTHON,
-    S3_SERVER, STRACE, UMOCI, WASM,
+    S3_SERVER, STRACE, SYSUSERS, UMOCI, WASM,
 };
 
 /// Placeholder for the path of `synod` in a step's command.
@@ -83,6 +83,7 @@ pub const STEPS: &[Step] = &[
             "database/database/",
             "database/datadir/",
             "test/template/",
+            "lib/cli-support/",
             "database/server/",
             "program/",
             "Cargo.lock",
@@ -135,7 +136,7 @@ pub const STEPS: &[Step] = &[
         .needs(&[ETCD, ETCDCTL]),
     step(Processes, "clients", 12, "the test suites of public etcd clients pass")
         .runs("xtask interop --short --program <synod>")
-        .needs(&[ETCD, ETCDCTL, IP, NODE, PYTHON])
+        .needs(&[ETCD, ETCDCTL, IP, PYTHON])
         .after_changes(&["database/", "lib/grpc/", "lib/storage/", "xtask/src/interop/"]),
     step(Processes, "torture", 8, "real faults lose no write")
         .runs("torture torture --short --backup --program <synod>")
@@ -193,8 +194,8 @@ pub const STEPS: &[Step] = &[
         .after_changes(&["lib/storage/", "database/datadir/", "repair", "test/torture/src/sweep.rs"]),
     step(Processes, "dist", 10, "the package starts the manual's first cluster, and the image a backup")
         .runs("xtask dist --program <synod>")
-        .needs(&[AUTHORITIES, BUBBLEWRAP, IP, OPENSSL, UMOCI])
-        .after_changes(&["deploy/", "new-cluster.md", "xtask/src/dist/"]),
+        .needs(&[AUTHORITIES, BUBBLEWRAP, IP, OPENSSL, SYSUSERS, UMOCI])
+        .after_changes(&["deploy/", "new-cluster.md", "xtask/src/dist/", "xtask/src/manual.rs"]),
     step(Last, "move", 8, "the manual's move from a running etcd works")
         .runs("torture move --short --program <synod>")
         .needs(&[ETCD, ETCDCTL, IP])
@@ -233,6 +234,8 @@ pub const STEPS: &[Step] = &[
             "xtask/src/site/",
             "xtask/src/manual.rs",
             "/manual.test.js",
+            "docs/README.md",
+            "docs/build/libraries.md",
             "/site.test.js",
         ]),
     step(Last, "upgrade", 90, "every release can be upgraded under load")

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
-use synod_test_cluster::command::{cargo, find, output, run, words};
-use synod_test_cluster::repository;
+use synod_test_cluster::command::{cargo, find, run};
+use synod_test_cluster::{debian, repository};
 
 use crate::needs::{self, Need};
 
@@ -78,11 +78,12 @@ impl Architecture {
         Ok(folder.join("shipped/synod"))
     }
 
-    /// The path of one of the system's libraries, as its programs were linked with it.
-    pub fn library(self, name: &str) -> anyhow::Result<PathBuf> {
-        let compiler = self.cross_tools().map_or("cc", |tools| tools.compiler.name());
-        let found = output(&mut words(&format!("{compiler} -print-file-name={name}")))?;
-        Path::new(found.trim()).canonicalize().with_context(|| format!("{compiler} has no library {name}"))
+    /// The folder with Debian's C library for it. That of a cross compiler gets no security updates.
+    pub fn libraries(self) -> anyhow::Result<PathBuf> {
+        let root = if self.is_own() { PathBuf::from("/") } else { debian::c_libraries(self.name())? };
+        // Debian 13 has moved them below `usr`.
+        let folders = ["lib", "usr/lib"].map(|lib| root.join(format!("{lib}/{}-linux-gnu", self.machine())));
+        folders.into_iter().find(|folder| folder.join("libc.so.6").exists()).context("there is no C library")
     }
 
     /// The emulator that runs its programs, unless this machine does.

@@ -20,6 +20,8 @@ const DATA: &str = "var/lib/synod";
 const AUTHORITIES: &str = "etc/ssl/certs/ca-certificates.crt";
 /// Debian's packages from which the image has files, and whose terms go with it.
 const PACKAGES: [&str; 3] = ["libc6", "libgcc-s1", "ca-certificates"];
+/// The licences to which those terms refer.
+const LICENCES: [&str; 3] = ["GPL-2", "GPL-3", "LGPL-2.1"];
 
 /// Writes the image as one archive. `installed` is the folder `usr` of the packages.
 pub fn write_archive(release: &Release, installed: &Path, archive: &Path) -> anyhow::Result<()> {
@@ -81,12 +83,13 @@ fn write_root(release: &Release, installed: &Path, root: &Path) -> anyhow::Resul
     let program = installed.join("bin/synod");
     copy(&program, Path::new("usr/bin/synod"), 0o755)?;
 
+    let libraries = release.architecture.libraries()?;
     let loader = release.architecture.loader();
     let loader_name = loader.file_name().and_then(|name| name.to_str()).context("the loader has a name")?;
-    copy(&release.architecture.library(loader_name)?, loader, 0o755)?;
+    copy(&libraries.join(loader_name), loader, 0o755)?;
     let dynamic_section = output(words("readelf --dynamic").arg(&program).env("LC_ALL", "C"))?;
     for name in needed_libraries(&dynamic_section).filter(|name| *name != loader_name) {
-        copy(&release.architecture.library(name)?, &Path::new("lib").join(name), 0o755)?;
+        copy(&libraries.join(name), &Path::new("lib").join(name), 0o755)?;
     }
     copy(&Path::new("/").join(AUTHORITIES), Path::new(AUTHORITIES), 0o644)?;
 
@@ -94,8 +97,10 @@ fn write_root(release: &Release, installed: &Path, root: &Path) -> anyhow::Resul
         let file = Path::new("share/doc/synod").join(name);
         copy(&installed.join(&file), &Path::new("usr").join(file), 0o644)?;
     }
-    for package in PACKAGES {
-        let file = Path::new("usr/share/doc").join(package).join("copyright");
+    let terms = PACKAGES.map(|package| format!("doc/{package}/copyright"));
+    let licences = LICENCES.map(|name| format!("common-licenses/{name}"));
+    for name in terms.into_iter().chain(licences) {
+        let file = Path::new("usr/share").join(name);
         copy(&Path::new("/").join(&file), &file, 0o644).context("the image is made of Debian's files")?;
     }
 

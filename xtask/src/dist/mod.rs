@@ -66,7 +66,7 @@ impl Dist {
             needed.push(needs::AUTHORITIES);
         }
         if is_debian && is_root {
-            needed.extend([needs::BUBBLEWRAP, needs::IP, needs::OPENSSL, needs::UMOCI]);
+            needed.extend([needs::BUBBLEWRAP, needs::IP, needs::OPENSSL, needs::SYSUSERS, needs::UMOCI]);
         }
         needs::provide(&needed)?;
 

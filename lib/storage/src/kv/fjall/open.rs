@@ -193,8 +193,8 @@ impl Live {
         if self.misnamed.is_some() {
             point_to(directory, self.number, self.separates_values)?;
         }
-        // A crash may have come just after the last original was released.
 
+        // A crash may have come just after the last original was released.
         format.update()?;
         // A `CURRENT` whose sync has failed could still go back to another generation.
         sync_directory(directory)?;
