@@ -5,14 +5,17 @@ use std::process::{Command, Stdio};
 
 use synod_test_support::free_ports;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_synod-dev");
+/// The shell that wraps the compiler drops variables with a hyphen, so `env!` would not find it.
+fn program() -> Command {
+    Command::new(std::env::var_os("CARGO_BIN_EXE_synod-dev").expect("cargo runs this test"))
+}
 
 #[test]
 fn it_starts_a_cluster_with_its_pages() {
     let data = tempfile::tempdir().unwrap();
     // The pages, the clients and the peers have one port each.
     let ports = free_ports(3).unwrap();
-    let mut child = Command::new(PROGRAM)
+    let mut child = program()
         .args(["--nodes=1", &format!("--listen=127.0.0.1:{}", ports[1]), "--data"])
         .arg(data.path())
         .stdout(Stdio::piped())
@@ -29,7 +32,7 @@ fn it_starts_a_cluster_with_its_pages() {
 
 #[test]
 fn a_command_that_it_lacks_is_named() {
-    let output = Command::new(PROGRAM).args(["backup", "run", "--keep=7d"]).output().unwrap();
+    let output = program().args(["backup", "run", "--keep=7d"]).output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success());
     assert!(error.contains("cargo run --profile quick -- backup"), "{error}");
