@@ -111,21 +111,20 @@ const ACTS: &[Act] = &[
     Act {
         calls: &["holdings.drop_partial(", "holdings.abandon(", "store.clear_step(", "store.bump_revision("],
         callers: &[
-            "database/database/src/replica/repairs.rs",
             "database/database/src/replica/restore.rs",
             "database/database/src/replica/sharding/copies.rs",
-            "database/database/src/replica/snapshots.rs",
-            "database/database/src/replica/state/changes.rs",
+            "database/database/src/replica/sharding/mod.rs",
             "database/database/src/replica/state/holdings.rs",
             "database/database/src/replica/state/mirror.rs",
+            "database/database/src/replica/state/shards.rs",
         ],
         is_in_manual: true,
     },
     Act {
         calls: &["set_tolerance("],
         callers: &[
-            "database/database/src/replica/base.rs",
-            "database/database/src/replica/repairs.rs",
+            "database/database/src/replica/damage/impairment.rs",
+            "database/database/src/replica/damage/repairs.rs",
             "database/database/src/replica/replay.rs",
         ],
         is_in_manual: true,

@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use synod_machine::{Output, RequestId};
 use synod_raft::{Entry, Index, Payload, SnapshotMeta};
-use synod_storage::kv::{Kv, Span};
+use synod_storage::kv::Kv;
 use synod_storage::mvcc::{Operation, Revision};
 
 use super::base::{Base, reply_to_watches};
-use super::batch::{AbandonedRange, Batch, RevisionEvents};
+use super::batch::{Batch, RevisionEvents};
+use super::failure::Damaged;
 use super::savepoint::Savepoint;
 use super::sharding::Sharding;
-use super::state::{Damaged, State};
+use super::state::State;
 use crate::Level;
 use crate::change::{Change, Envelope};
 use crate::level::{exit_with, too_new};
@@ -36,17 +37,14 @@ pub(super) fn apply<K: Kv>(
             out.done(Done::Applied(recorded));
         }
     }
-    if let Some(stalled) = &mut base.impairment.stalled {
-        stalled.extend(entries);
-        return;
-    }
+    let Some(entries) = base.impairment.queue_if_stalled(entries) else { return };
 
     let applied = state.point.index;
     let applies_again = state.config.flaws.apply_again_after_restart;
     let mut entries = entries.into_iter().filter(|entry| entry.index > applied || applies_again).peekable();
     while let Some(first) = entries.next() {
         if prepare_batch(base, sharding, &first, out).is_err() {
-            base.impairment.stalled = Some([first].into_iter().chain(entries).collect());
+            base.impairment.stall(first, entries);
             return;
         }
 
@@ -62,7 +60,7 @@ pub(super) fn apply<K: Kv>(
         finish_batch(base, sharding, batch, published, list_version, out);
 
         if let Err(entry) = result {
-            base.impairment.stalled = Some([entry].into_iter().chain(entries).collect());
+            base.impairment.stall(entry, entries);
             return;
         }
     }
@@ -70,8 +68,18 @@ pub(super) fn apply<K: Kv>(
 
 /// Ends the pause of a copy, if there is one, and applies the entries that have waited for it.
 pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
-    if let Some(entries) = sharding.copies.end_pause() {
+    if let Some(entries) = sharding.end_pause() {
         apply(base, sharding, base.state.boot, entries, out);
+    }
+}
+
+/// Lets the copies of shards go on, and applies the entries that have waited whenever a pause ends.
+pub(super) fn advance_copies<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
+    while sharding.advance_copies(base, out) {
+        resume(base, sharding, out);
+        if !sharding.may_begin_copy() {
+            break;
+        }
     }
 }
 
@@ -82,13 +90,7 @@ fn prepare_batch<K: Kv>(
     first: &Entry,
     out: &mut Output<Node>,
 ) -> Result<(), Damaged> {
-    if base.state.owes_abandoned {
-        sharding.copies.abandon(&Span::ALL);
-        base.state.hold_abandoned();
-        if base.state.owes_abandoned {
-            return Err(Damaged);
-        }
-    }
+    sharding.prepare_batch(&mut base.state)?;
     if is_blocked_compaction(&base.state, first) {
         base.send_deferred_events(out)?;
     }
@@ -168,11 +170,7 @@ fn apply_command<K: Kv>(
         base.persistence.entries = state.config.persist_entries;
     }
 
-    // A compaction and a new lease belong to the state that all members share.
-    let is_on_keys = |operation: &Operation| {
-        !matches!(operation, Operation::Compact { .. } | Operation::LeaseGrant { .. })
-    };
-    if state.map.is_divided() && envelope.change.operation().is_some_and(is_on_keys) {
+    if Sharding::applies_in_parts(state, &envelope.change) {
         return sharding.apply(base, index, size, envelope, batch);
     }
     if !state.sessions.is_new(&envelope) {
@@ -181,9 +179,7 @@ fn apply_command<K: Kv>(
 
     let Envelope { origin, boot, sequence, .. } = envelope;
     let reply = state.change(index, envelope, batch)?;
-    if state.map.is_divided() && state.map.version == index {
-        sharding.copies.review(state);
-    }
+    sharding.follow_entry(state, index);
     if batch.has_emptied_store {
         base.persistence.settle();
     }
@@ -217,23 +213,16 @@ fn finish_batch<K: Kv>(
     // Watches end where keys or their history are gone.
     let mut outputs = HubOutput::new();
     let mut unblocked = Vec::new();
-    if let Some(AbandonedRange { span, revision_before }) = &batch.abandoned {
-        sharding.copies.abandon(span);
-        unblocked = base.hub.cancel_within(span, revision, revision, &mut outputs);
-        sharding.watches.skip_to(&mut base.hub, *revision_before, revision);
+    if let Some(range) = &batch.abandoned {
+        unblocked = base.hub.cancel_within(&range.span, revision, revision, &mut outputs);
+        sharding.follow_abandonment(&mut base.hub, range, revision);
     }
     for span in base.state.store.take_broken_history() {
         unblocked.extend(base.hub.cancel_within(&span, revision + 1, revision, &mut outputs));
-        base.impairment.given_up += 1;
-        base.impairment.last_given_up = Some(span);
+        base.impairment.note_given_up(span);
     }
 
-    if base.state.map.is_divided() {
-        sharding.watches.sort(base, published);
-        // A leader judges removals by the map that it has when the entry is applied.
-        base.reports.report_status(&base.state, out);
-        out.done.extend(batch.denied.into_iter().map(Done::Denied));
-    }
+    sharding.finish_batch(base, published, batch.denied, out);
 
     for (revision, events) in &batch.revisions {
         match events {

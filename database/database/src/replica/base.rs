@@ -1,19 +1,17 @@
 //! The parts of a replica that all its work needs, and the work that needs nothing else:
 //! persistence, sweeps and local watches.
 
-use std::cell::Cell;
-
 use synod_machine::{Output, RequestId};
 use synod_storage::kv::Kv;
-use synod_storage::mvcc::{StoreError, Sweep, Tolerance};
+use synod_storage::mvcc::{StoreError, Sweep};
 
 use super::ReplicaConfig;
-use super::impairment::{Impairment, PatientHistory};
+use super::damage::Impairment;
+use super::failure::{Damaged, expect_engine, unless_damaged};
 use super::persistence::{Persisted, Persistence};
 use super::reports::Reports;
-use super::state::{Damaged, PersistedKeys, State, expect_engine, unless_damaged};
+use super::state::{PersistedKeys, State};
 use crate::node::{Done, Node, Reply};
-use crate::shard_map::Shard;
 use crate::watch::{Hub, HubOutput, WatchControl};
 
 /// The most pages of history that are read for watches before other jobs have their turn.
@@ -23,8 +21,6 @@ const CATCH_UP_PAGES_MAX: usize = 64;
 const EXPANSION_STEPS: usize = 8;
 /// A step of a catch-up reads so many further pages for each run of events that it has missed.
 const PAGES_PER_MISSED_RUN: usize = 2;
-/// In a divided keyspace, a persist is due after the log's bound divided by this, at the latest.
-const LOG_BYTES_DIVISOR: usize = 16;
 
 pub(super) struct Base<K: Kv> {
     pub state: State<K>,
@@ -73,38 +69,20 @@ impl<K: Kv> Base<K> {
         }
     }
 
-    /// Begins to persist if the leader of a divided keyspace waits for that: after a plan, after a
-    /// copy, and before the log is full.
-    pub fn persist_holdings(&mut self, out: &mut Output<Node>) {
-        self.note_persisted(out);
-        let State { config, map, holdings, .. } = &self.state;
-        let persisted = &holdings.persisted;
-        let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
-        // The truncation point may pass a new copy before the leader has counted it.
-        let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
-        let is_due = persisted.index < map.planned
-            || (persisted.index < map.truncation && map.shards.iter().any(is_awaited))
-            || persisted.held != *holdings.held()
-            || self.persistence.entries >= config.persist_entries
-            || self.persistence.bytes > bytes_max;
-        if is_due && !self.persistence.is_under_way() {
-            self.begin_persist(out);
-        }
+    /// Whether the store has damage, or an entry waits for its repair.
+    pub fn is_damaged(&self) -> bool {
+        self.state.store.is_damaged() || self.impairment.is_stalled()
     }
 
     pub fn may_sweep(&self) -> bool {
         self.state.compacting
             && self.persistence.allows_sweep(&self.state.config)
-            && !self.impairment.pauses_upkeep
-    }
-
-    pub fn may_take_census(&self) -> bool {
-        self.state.store.has_census() && !self.impairment.pauses_upkeep
+            && self.impairment.allows_upkeep()
     }
 
     /// Whether [`Base::catch_up_watches`] has something to do now.
     pub fn may_catch_up(&self) -> bool {
-        self.hub.wants_history() && !self.impairment.pauses_watches
+        self.hub.wants_history() && self.impairment.allows_catch_up()
     }
 
     /// Removes some compacted changes. Returns whether there is more to do now.
@@ -113,11 +91,9 @@ impl<K: Kv> Base<K> {
         let had_tombstones = store.has_range_tombstones();
         let revision = store.revision();
 
-        store.set_tolerance(self.impairment.tolerance);
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
-        let sweep = self.impairment.upkeep(store.compact_step(changes));
+        let sweep = self.impairment.sweep(store, changes);
         *compacting = sweep != Some(Sweep::Done);
-        store.set_tolerance(Tolerance::Strict);
         // The watches of a large deletion wait for its history, and learn of a break there.
         store.take_broken_history();
         let found = store.revision();
@@ -132,55 +108,37 @@ impl<K: Kv> Base<K> {
         (had_tombstones && self.may_catch_up()) || self.may_sweep()
     }
 
-    /// Whether [`Base::clear`] has something to do now. A removed member leaves its keys on the
-    /// disk: whether they are needed any more is the operator's decision.
-    pub fn may_clear(&self) -> bool {
-        let State { holdings, cluster, config, .. } = &self.state;
-        let is_impaired = self.impairment.has_holes || self.impairment.pauses_upkeep;
-        holdings.is_clearing()
-            && !is_impaired
-            && !self.persistence.is_under_way()
-            && !cluster.is_former(config.me)
+    /// Counts some of the store's size, if that is not known. Returns whether there is more to do.
+    pub fn count(&mut self) -> bool {
+        if !self.impairment.allows_upkeep() {
+            return false;
+        }
+        let counted = self.state.store.count_step(self.state.config.compact_step_changes);
+        self.impairment.upkeep(counted) == Some(Sweep::Unfinished)
     }
 
-    /// Removes some keys of dropped shards. Like the sweep, it waits for the engine now and then.
-    pub fn clear(&mut self, out: &mut Output<Node>) -> Sweep {
-        assert!(!self.impairment.has_holes, "expected to clear a store without holes, found some");
-
-        let State { store, config, holdings, .. } = &mut self.state;
-        let revision = store.revision();
-        let sweep = self.impairment.upkeep(holdings.clear_step(store, config.compact_step_changes));
-        let found = store.revision();
-        assert!(found == revision, "expected clearing to keep the revision {revision}, found {found}");
-        self.persistence.add_sweep_step(config.compact_step_changes);
-        if self.persistence.is_due_after_sweep(config) {
-            self.begin_persist(out);
-        }
-        sweep.unwrap_or(Sweep::Unfinished)
+    /// Whether [`Base::count`] has something to do now.
+    pub fn may_count(&self) -> bool {
+        self.state.store.is_counting() && self.impairment.allows_upkeep()
     }
 
     pub fn watch(&mut self, stream: RequestId, control: WatchControl, out: &mut Output<Node>) {
         let mut outputs = HubOutput::new();
         // A new watch may need only sound history.
-        self.impairment.pauses_watches = false;
+        self.impairment.retry_watches();
         self.hub.control(stream, control, &self.state.store.view(), &mut outputs);
         reply_to_watches(outputs, out);
     }
 
     /// Feeds the watches that are behind some history. Returns whether there is more.
     pub fn catch_up_watches(&mut self, out: &mut Output<Node>) -> bool {
-        let history = PatientHistory {
-            view: self.state.store.view(),
-            waits: !self.impairment.is_lost,
-            has_met_damage: Cell::default(),
-        };
+        let history = self.impairment.history(self.state.store.view());
         let missed_runs = std::mem::take(&mut self.missed_runs);
         let pages = (1 + PAGES_PER_MISSED_RUN * missed_runs).min(CATCH_UP_PAGES_MAX);
 
         let mut outputs = HubOutput::new();
         let has_more = self.hub.catch_up(&history, pages, &mut outputs);
-        self.impairment.pauses_watches =
-            history.has_met_damage.get() && !has_more && self.hub.wants_history();
+        self.impairment.note_catch_up(&history, !has_more && self.hub.wants_history());
         reply_to_watches(outputs, out);
         has_more
     }
@@ -208,18 +166,12 @@ impl<K: Kv> Base<K> {
             "expected a durable entry from {durable} up to the applied {applied}, found {found}"
         );
 
-        let State { map, holdings, outcomes, .. } = &mut self.state;
+        let State { holdings, outcomes, .. } = &mut self.state;
         outcomes.forget_through(point.index);
         let before = std::mem::replace(&mut holdings.persisted, PersistedKeys { index: point.index, held });
 
-        if before.index < map.planned || before.held != holdings.persisted.held {
-            self.reports.report_soon();
-        }
-        self.reports.review_status();
-        if map.is_divided() {
-            // The node has to know the truncation point before it truncates.
-            self.reports.report_status(&self.state, out);
-        }
+        // The node has to know the truncation point before it truncates.
+        self.reports.note_persisted(&self.state, &before, out);
         out.done(Done::Persisted(point));
     }
 }

@@ -12,7 +12,9 @@ use synod_raft::{self as raft, Entry, EntryId, Index, Payload, Term};
 use synod_storage::kv::{Kv, Reader, Span};
 use synod_storage::mvcc::{StoreError, View};
 
+use super::Replica;
 use super::replay::entries_after;
+use super::sharding::{MissingShard, missing_shard};
 use super::state::State;
 use crate::auth::Caller;
 use crate::change::{Change, Envelope};
@@ -20,8 +22,8 @@ use crate::codec::{Codec, record};
 use crate::metadata::{self, META_POINT, held_keys_of};
 use crate::node::Write;
 use crate::session::INTERNAL;
-use crate::shard_map::{Shard, ShardMap, SpanSet};
-use crate::{Level, ListedMember, MemberList, MembershipAction, MembershipChange, Observed};
+use crate::shard_map::SpanSet;
+use crate::{ListedMember, MembershipAction, MembershipChange, Observed};
 
 /// The state of a member of a divided keyspace that runs without a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,9 +86,40 @@ pub enum ForceRefusal {
     },
 }
 
+impl<K: Kv> Replica<K> {
+    /// The writes that make this member the only voter of its cluster, when they are appended to
+    /// its log `saved` while it is down. Also returns their last entry, which counts as committed.
+    /// `members` are the members that it knows, itself included. The `survivors` of a divided
+    /// keyspace stay as observers.
+    ///
+    /// All entries of the log stay, committed or not, so that nothing is lost which this member
+    /// has.
+    ///
+    /// # Errors
+    /// When keys or committed changes would be lost, or when two clusters could arise.
+    pub fn force(
+        &self,
+        saved: &[Write],
+        members: BTreeMap<NodeId, ListedMember>,
+        survivors: &BTreeMap<NodeId, Survivor>,
+    ) -> Result<(Vec<Write>, EntryId), ForceRefusal> {
+        check(&self.base.state, saved, &members.keys().copied().collect(), survivors)?;
+        Ok(writes(&self.base.state, saved, members, survivors))
+    }
+
+    /// As [`Replica::force`], without any check or survivor. A divided keyspace may lose keys.
+    pub(crate) fn force_unchecked(
+        &self,
+        saved: &[Write],
+        members: BTreeMap<NodeId, ListedMember>,
+    ) -> (Vec<Write>, EntryId) {
+        writes(&self.base.state, saved, members, &BTreeMap::new())
+    }
+}
+
 /// Checks that no keys and no committed changes would be lost, and that no second cluster can
 /// arise.
-pub(super) fn check<K: Kv>(
+fn check<K: Kv>(
     state: &State<K>,
     saved: &[Write],
     members: &BTreeSet<NodeId>,
@@ -104,59 +137,21 @@ pub(super) fn check<K: Kv>(
         return Err(ForceRefusal::Behind(*id));
     }
 
-    let map = map_after(state, &tail, members);
-    if !map.is_divided() {
-        return Ok(());
-    }
     // A replica that lacks entries which have left the log can only copy them from another.
-    let base = if is_ahead_of(state, last_entry(saved)) { state.point.index } else { map.truncation };
-    let holds = |member: &NodeId, span: &Span| match survivors.get(member) {
-        Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
-        None => *member == state.config.me && state.holdings.held().covers(span),
+    let is_ahead = is_ahead_of(state, last_entry(saved));
+    let holds = |member: NodeId, span: &Span, truncation: Index| {
+        let base = if is_ahead { state.point.index } else { truncation };
+        match survivors.get(&member) {
+            Some(survivor) => survivor.applied >= base && survivor.held.covers(span),
+            None => member == state.config.me && state.holdings.held().covers(span),
+        }
     };
-    let is_missing = |(span, shard): (Span, &Shard)| !shard.replicas.iter().any(|id| holds(id, &span));
-    match map.iter().position(is_missing) {
-        Some(rank) => {
-            Err(ForceRefusal::ShardMissing { shard: rank + 1, replicas: map.shards[rank].replicas.clone() })
+    match missing_shard(state, &tail, members, holds) {
+        Some(MissingShard { rank, replicas }) => {
+            Err(ForceRefusal::ShardMissing { shard: rank + 1, replicas })
         }
         None => Ok(()),
     }
-}
-
-/// The shard map after further entries. A change that does not fit has no effect here, as when
-/// it is applied.
-fn map_after<K: Kv>(state: &State<K>, entries: &[&Entry], members: &BTreeSet<NodeId>) -> ShardMap {
-    let mut map = state.map.clone();
-    let mut list = state.cluster.list().cloned();
-    for entry in entries {
-        let Some(envelope) = Envelope::of(entry) else { continue };
-        let index = entry.index;
-        let learners_max = envelope.change.learners_max();
-        match envelope.change {
-            Change::Shards(_, change) => {
-                let _ = map.change(index, change, members);
-            }
-            // A member that is about to be removed gives its shards up, although it still runs.
-            Change::Membership(_, change) | Change::FurtherLearner { change, .. }
-                if map.is_divided() && map.check(&change.action).is_ok() =>
-            {
-                let has_started = |id| state.cluster.attributes().contains_key(&id);
-                let after = MemberList::changed(
-                    list.as_ref(),
-                    index,
-                    change,
-                    Level::SHARDS,
-                    learners_max,
-                    has_started,
-                );
-                if let Ok(after) = after {
-                    map.follow_members(index, list.insert(after));
-                }
-            }
-            _ => {}
-        }
-    }
-    map
 }
 
 /// The last entry of the log that these writes make.
@@ -190,7 +185,7 @@ fn is_ahead_of<K: Kv>(state: &State<K>, last: EntryId) -> bool {
 }
 
 /// The writes for the log, and their last entry, which counts as committed.
-pub(super) fn writes<K: Kv>(
+fn writes<K: Kv>(
     state: &State<K>,
     saved: &[Write],
     members: BTreeMap<NodeId, ListedMember>,

@@ -4,7 +4,8 @@ use synod_raft::SnapshotMeta;
 use synod_storage::kv::Kv;
 
 use super::ReplicaConfig;
-use super::state::{State, expect_engine};
+use super::failure::expect_engine;
+use super::state::State;
 use crate::shard_map::SpanSet;
 
 /// After this number of whole steps, a sweep waits until the engine has made them durable.

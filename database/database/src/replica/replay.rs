@@ -11,18 +11,21 @@ use synod_raft::{self as raft, Entry, EntryId, Index};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{FirstOutcome, StoreError, Tolerance};
 
+use super::Replica;
 use super::apply::apply;
 use super::base::Base;
-use super::outcomes::Outcomes;
+use super::damage::Outcomes;
 use super::sharding::Sharding;
 use crate::Level;
 use crate::change::{Change, Envelope, command_of};
-use crate::node::Write;
+use crate::node::{StartState, Write};
 
+/// So many entries are applied again by the known bug `apply_again_after_restart`.
+const ENTRIES_APPLIED_AGAIN: u64 = 3;
 /// Entries in one batch of the engine.
 const BATCH_ENTRIES_MAX: usize = 4_096;
 
-/// The result of [`Replica::replay`](super::Replica::replay).
+/// The result of [`Replica::replay`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Replayed {
@@ -33,8 +36,52 @@ pub struct Replayed {
     pub may_be_behind: bool,
 }
 
+impl<K: Kv> Replica<K> {
+    /// Takes the [`Replica::outcomes`] that an earlier life has saved beside the log `saved`. They
+    /// are complete if it has applied no further entry. Call this before [`Replica::replay`].
+    #[doc(hidden)]
+    pub fn recall_outcomes(&mut self, outcomes: Outcomes, saved: &[Write], is_complete: bool) {
+        recall_outcomes(&mut self.base, outcomes, saved, is_complete);
+    }
+
+    /// Applies the entries of the log `saved` up to `committed`, an entry that was once known to be
+    /// committed. Call this before [`Replica::start_state`].
+    ///
+    /// # Panics
+    /// When the engine fails.
+    pub fn replay(&mut self, saved: &[Write], committed: EntryId) -> Replayed {
+        replay(&mut self.base, &mut self.sharding, saved, committed)
+    }
+
+    /// Replays the log into a damaged store that no other member will repair. A single voter
+    /// applies its whole log. It ends before an entry whose first outcome it cannot find, and
+    /// returns the number of changes that are left out for this.
+    ///
+    /// # Errors
+    /// When the engine fails.
+    #[doc(hidden)]
+    pub fn replay_last_copy(&mut self, saved: &[Write], committed: EntryId) -> Result<usize, StoreError> {
+        replay_last_copy(&mut self.base, &mut self.sharding, saved, committed)
+    }
+
+    /// The state from which the node starts.
+    ///
+    /// # Errors
+    /// When the engine cannot be read.
+    pub fn start_state(&self) -> Result<StartState, StoreError> {
+        let state = &self.base.state;
+        let mut applied = state.point.clone();
+        if state.config.flaws.apply_again_after_restart {
+            applied.index = Index(applied.index.0.saturating_sub(ENTRIES_APPLIED_AGAIN));
+        }
+        let level = state.cluster.own.level;
+        let boot = state.sessions.boot(self.node());
+        Ok(StartState { applied, leases: state.leases()?, level, boot })
+    }
+}
+
 /// Applies the entries of the log up to `committed`.
-pub(super) fn replay<K: Kv>(
+fn replay<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
     saved: &[Write],
@@ -56,7 +103,7 @@ pub(super) fn replay<K: Kv>(
         apply(base, sharding, base.state.boot, entries, &mut Output::default());
     }
     // The node passes the entries again that need damaged data, when it can be repaired.
-    let unapplied = base.impairment.stalled.take().map_or(0, |entries| entries.len());
+    let unapplied = base.impairment.drop_stalled();
     let known = known - unapplied;
     base.reports.forget_status();
     let may_be_behind =
@@ -64,27 +111,21 @@ pub(super) fn replay<K: Kv>(
     Replayed { entries: known, may_be_behind }
 }
 
-/// See [`Replica::recall_outcomes`](super::Replica::recall_outcomes).
-pub(super) fn recall_outcomes<K: Kv>(
-    base: &mut Base<K>,
-    outcomes: Outcomes,
-    saved: &[Write],
-    is_complete: bool,
-) {
+/// See [`Replica::recall_outcomes`].
+fn recall_outcomes<K: Kv>(base: &mut Base<K>, outcomes: Outcomes, saved: &[Write], is_complete: bool) {
     let state = &mut base.state;
     let log = entries_after(state.point.index, saved);
     let is_of_this_log =
         |last: EntryId| last.index <= state.point.index || log.iter().any(|entry| entry.id() == last);
     // A forced start on a shortened log gives its indexes to other entries.
     if outcomes.last().is_none_or(is_of_this_log) {
-        let lost_keys = state.lost_keys();
-        state.outcomes.recall(outcomes, is_complete, lost_keys);
+        state.outcomes.recall(outcomes, is_complete, &state.store);
         state.outcomes.forget_through(state.point.index);
     }
 }
 
-/// See [`Replica::replay_last_copy`](super::Replica::replay_last_copy).
-pub(super) fn replay_last_copy<K: Kv>(
+/// See [`Replica::replay_last_copy`].
+fn replay_last_copy<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
     saved: &[Write],

@@ -370,7 +370,7 @@ impl Reports {
     }
 
     /// Makes the next job compute the status again.
-    pub fn review_status(&mut self) {
+    fn review_status(&mut self) {
         self.status_of = None;
     }
 
@@ -380,10 +380,25 @@ impl Reports {
         self.status_of = None;
     }
 
-    /// Tells the node what has changed for it.
+    /// Follows a persist, after which the durable keys are no longer those from `before`.
+    pub fn note_persisted<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        before: &PersistedKeys,
+        out: &mut Output<Node>,
+    ) {
+        if before.index < state.map.planned || before.held != state.holdings.persisted.held {
+            self.report_soon();
+        }
+        self.review_status();
+        self.report_status(state, out);
+    }
+
+    /// Tells the node what has changed for it. A whole keyspace has no status.
     pub fn report_status<K: Kv>(&mut self, state: &State<K>, out: &mut Output<Node>) {
         let map = &state.map;
         let config = &state.config.sharding;
+        let Some(divided) = map.divided else { return };
         if self.status_of == Some(map.version) {
             return;
         }
@@ -401,7 +416,7 @@ impl Reports {
         let status = ShardStatus {
             tick: config.tick,
             report_every: config.report_every,
-            divided: map.divided.expect("only a divided keyspace has a status"),
+            divided,
             truncation: map.truncation.min(persisted),
             log_bytes_max: config.log_bytes_max as u64,
             starts: map.shards.iter().map(|shard| shard.start.clone()).collect(),

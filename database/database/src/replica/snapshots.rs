@@ -20,8 +20,10 @@ use synod_storage::mvcc::{Installer, SnapshotCursor, StoreError, View};
 
 use super::apply;
 use super::base::Base;
+use super::damage::Installation;
+use super::failure::expect_engine;
 use super::sharding::Sharding;
-use super::state::{State, expect_engine};
+use super::state::State;
 use crate::level::exit_with;
 use crate::lives::REPLACE;
 use crate::metadata::{META_SESSIONS, is_local};
@@ -52,14 +54,6 @@ struct Outgoing<K: Kv> {
 struct Incoming<K: Kv> {
     point: SnapshotMeta,
     installer: Installer<K::Staging>,
-}
-
-/// What has become of a chunk that replaces a damaged store.
-pub(super) enum Installation {
-    /// The chunk with this cursor is next.
-    Continues(Bytes),
-    Done,
-    Failed,
 }
 
 impl<K: Kv> Default for Snapshots<K> {
@@ -100,12 +94,12 @@ impl<K: Kv> Snapshots<K> {
         StoreChunk { point, data, next }: StoreChunk,
         out: &mut Output<Node>,
     ) -> Installation {
-        let passed = base.impairment.stalled.iter().flatten().last().map(|entry| entry.index);
+        let passed = base.impairment.last_stalled();
         assert!(
             passed >= Some(point.index),
             "expected a snapshot of an entry that waits for a repair, up to {passed:?}, found {point:?}"
         );
-        if point.index <= base.state.point.index || base.state.map.is_divided() {
+        if point.index <= base.state.point.index || !base.state.snapshot_has_keys() {
             return Installation::Failed;
         }
 
@@ -135,7 +129,7 @@ impl<K: Kv> Snapshots<K> {
     ) -> raft::Done {
         // Corrupt data must not spread, and a transfer that meets damage has to begin again.
         let is_flawed = state.has_damage_flaw(DamageFlaw::SnapshotEndsMember);
-        if state.is_corrupt() || (state.store.is_damaged() && !state.map.is_divided() && !is_flawed) {
+        if state.is_corrupt() || (state.store.is_damaged() && state.snapshot_has_keys() && !is_flawed) {
             return raft::Done::Unreadable { peer };
         }
 
@@ -155,7 +149,7 @@ impl<K: Kv> Snapshots<K> {
         let Some(Outgoing { point: held, view }) = self.outgoing.get(&peer) else {
             return raft::Done::Unreadable { peer };
         };
-        let is_shared = state.map.divided.is_some_and(|divided| divided <= held.index);
+        let is_shared = state.is_snapshot_shared(held.index);
         if !is_shared && point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
         }
@@ -266,12 +260,7 @@ impl<K: Kv> Snapshots<K> {
 
         let sequences = load(&mut base.state, &point, is_shared);
         if is_shared {
-            for (span, revision) in expect_engine(base.state.abandoned()) {
-                if revision > seen {
-                    sharding.copies.abandon(&span);
-                }
-            }
-            sharding.follow_snapshot(base, &sequences);
+            sharding.follow_snapshot(base, seen, &sequences);
         }
         if !base.state.config.flaws.watch_skips_snapshot {
             base.hub.replaced(seen);
@@ -292,15 +281,7 @@ fn replace_store<K: Kv>(state: &mut State<K>, installer: Installer<K::Staging>) 
     let seen = state.store.revision();
     let is_flawed = state.has(ShardFlaw::SharedStateLacksSessions);
     state.store.install_shared(installer, |name| is_local(name) || (is_flawed && name == META_SESSIONS))?;
-    if state.has(ShardFlaw::ReturnKeepsShards) {
-        let held = state.holdings.held().clone();
-        state.holdings.set_held(&mut state.store, held);
-    } else {
-        state.holdings.fall_behind(&mut state.store, seen);
-    }
-    for (span, _) in state.abandoned()?.into_iter().filter(|(_, revision)| *revision > seen) {
-        state.holdings.abandon(&mut state.store, &span);
-    }
+    state.fall_behind(seen)?;
 
     state.store.flush()?;
     state.store.persist()?;

@@ -14,7 +14,8 @@ use crate::change::{Change, Envelope};
 use crate::node::Reply;
 use crate::replica::base::Base;
 use crate::replica::batch::Batch;
-use crate::replica::state::{Damaged, State};
+use crate::replica::failure::Damaged;
+use crate::replica::state::State;
 use crate::session::INTERNAL;
 use crate::shard_map::{NO_KEYS, ShardMap};
 
@@ -48,6 +49,15 @@ impl Share {
 }
 
 impl Sharding {
+    /// Whether each member applies only its own part of a change, by [`Sharding::apply`].
+    pub fn applies_in_parts<K: Kv>(state: &State<K>, change: &Change) -> bool {
+        // A compaction and a new lease belong to the state that all members share.
+        let is_on_keys = |operation: &Operation| {
+            !matches!(operation, Operation::Compact { .. } | Operation::LeaseGrant { .. })
+        };
+        state.map.is_divided() && change.operation().is_some_and(is_on_keys)
+    }
+
     /// Applies an envelope of `size` bytes with an operation on keys, which takes a revision unless
     /// it is refused. This node's client is answered now or later.
     pub fn apply<K: Kv>(

@@ -27,7 +27,7 @@ const STARTS_BYTES_MAX: usize = 256 << 10;
 const ANY_ENTRY: Index = Index(0);
 
 #[derive(Default)]
-pub(in crate::replica) struct Backups {
+pub(super) struct Backups {
     pinned: Option<Pinned>,
     /// The pages that come in parts.
     open: BTreeMap<RequestId, Gathering>,

@@ -65,7 +65,7 @@ pub(super) struct Ended {
 }
 
 #[derive(Default)]
-pub(in crate::replica) struct Calls {
+pub(super) struct Calls {
     /// The last number that was given to a call, a parked request or a response in pieces.
     last: u64,
     open: BTreeMap<u64, Call>,

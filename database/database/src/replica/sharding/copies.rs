@@ -18,9 +18,11 @@ use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{CopyCursor, Revision};
 
 use super::calls::{Calls, Owner};
+use super::upkeep::persist_holdings;
 use crate::node::Node;
 use crate::replica::base::Base;
-use crate::replica::state::{State, expect_engine};
+use crate::replica::failure::expect_engine;
+use crate::replica::state::State;
 use crate::shard_map::messages::{Request, Response};
 use crate::shard_map::{CopyProgress, SpanSet};
 use crate::{ShardFlaw, ShardingConfig};
@@ -35,7 +37,7 @@ const PAUSE_TIMEOUTS_MAX: u32 = 4;
 const UNPERSISTED_FACTOR_MAX: usize = 4;
 
 #[derive(Default)]
-pub(in crate::replica) struct Copies {
+pub(super) struct Copies {
     /// The number of the newest copy.
     last: u64,
     open: BTreeMap<u64, ShardCopy>,
@@ -200,7 +202,7 @@ impl Copies {
         state.holdings.set_partial(&mut state.store, span, next);
         expect_engine(state.store.flush());
         state.compacting = true;
-        base.persist_holdings(out);
+        persist_holdings(base, out);
     }
 
     pub(super) fn take_size(&mut self, number: u64, response: Option<Response>) {
@@ -297,7 +299,7 @@ impl Copies {
             self.end_copy(number);
             base.state.holdings.hold(&mut base.state.store, span);
             base.reports.report_soon();
-            return base.persist_holdings(out);
+            return persist_holdings(base, out);
         };
 
         let is_pausing = pause.as_ref().is_some_and(|pause| pause.copy == number);
@@ -319,8 +321,7 @@ impl Copies {
             shard.needs_copy_at(config.me, |member| base.reports.is_in_touch(&base.state, member))
         };
         !self.is_suspended
-            && !base.impairment.has_holes
-            && base.impairment.stalled.is_none()
+            && base.impairment.allows_copies()
             && (!base.state.lacks_room_for_copies() || self.open.get(&number).is_some_and(is_needed))
             && self.debt < config.sharding.copy_bytes_per_tick()
             && base.persistence.bytes < config.persist_bytes.saturating_mul(UNPERSISTED_FACTOR_MAX)

@@ -1,6 +1,40 @@
 //! The replica's work in a divided keyspace ([`shard_map`](crate::shard_map)).
 //!
-//! [`Sharding`] passes ticks, messages and responses to its parts:
+//! # How the replica calls it
+//! The replica does not ask whether the keyspace is divided. It calls [`Sharding`], which has next
+//! to nothing to do for a whole one. Only this folder sees its fields.
+//!
+//! | when | operations |
+//! |---|---|
+//! | the node gives a job about shards | `tick`, `receive`, `link` |
+//! | a read needs the keys of others | `read`, `read_page`, `read_doubtful_keys`, `backup_page` |
+//! | committed entries come | `queue_during_pause`, `prepare_batch` |
+//! | an entry is applied | `applies_in_parts`, and then `apply` or `follow_entry` |
+//! | a batch is written | `follow_abandonment`, `finish_batch` |
+//! | a job ends | `advance_copies`, `may_begin_copy`, `end_pause`, `finish_job` |
+//! | the replica is idle | `has_idle_work`, `idle`, `clear`, `sweepable` |
+//! | a snapshot is installed, or damage is found | `follow_snapshot`, `drop_copies_with_gaps` |
+//!
+//! [`holders`] tells a repair and a forced start who else has this member's keys, and [`status`]
+//! has the methods of [`Replica`](super::Replica) by which the driver sees the shards.
+//!
+//! # What it needs
+//! It works on the [`Base`]: the state, its persistence, the watches, and what damage allows. It
+//! never applies a batch itself, but returns the entries that a pause has queued. Two things about
+//! shards are in the base, and so outside this folder:
+//! - `state/shards.rs` and `state/holdings.rs` have the map and the held keys, because these are
+//!   in the store, and change in one batch with the data;
+//! - `reports.rs` and `pace.rs` have what the peers hold, because every persist has to give the
+//!   node a new status before the node truncates its log.
+//!
+//! # Who else knows of a division
+//! `xtask/tests/tidy/division.rs` allows the question in three more files:
+//! - `state/mirror.rs`, where a move refuses a divided keyspace as a rule of its own;
+//! - `damage/offers.rs` and `damage/repairs/report.rs`, which tell an operator, whose remedies
+//!   differ with shards.
+//!
+//! # Parts
+//! [`Sharding`] passes ticks, messages and responses to:
 //! - [`calls`]: requests to other replicas, which keep no state about them;
 //! - [`reads`]: reads, and decisions about operations, from the keys of several members;
 //! - [`results`]: the results of this node's changes, from the members that have applied them;
@@ -11,33 +45,47 @@
 //! - [`pins`] and [`sweep_delay`]: the history that other members still need.
 //!
 //! [`apply`] applies the parts of an entry that concern the held shards, and [`serve`] reads the
-//! pages that others ask for. The time is the sum of the node's ticks. None of this runs while the
-//! keyspace is whole.
+//! pages that others ask for. [`upkeep`] persists and clears. The time is the sum of the node's
+//! ticks, which come only while the keyspace is divided.
 
 mod apply;
 mod backups;
 mod busy_keys;
 mod calls;
 mod copies;
+mod holders;
 mod page_sizes;
 mod pins;
-pub(super) mod planning;
+mod planning;
 mod reads;
 mod results;
 mod scan;
 mod serve;
 mod sizes;
+mod status;
 mod sweep_delay;
+mod upkeep;
 mod watches;
 
-use synod_machine::{NodeId, Output};
+use synod_machine::{NodeId, Output, RequestId};
+use synod_raft::{Entry, Index};
 use synod_storage::kv::{Kv, Span};
+use synod_storage::mvcc::{CopyCursor, LeaseId, RangeRequest, Revision, Sweep};
 
 use self::calls::{Calls, Ended, Owner, ReturnAddress};
+pub(super) use self::holders::{MissingShard, missing_shard};
+use self::upkeep::{may_clear, may_take_census, persist_holdings};
 use super::base::Base;
-use super::state::{State, expect_engine};
+use super::batch::AbandonedRange;
+use super::failure::{Damaged, expect_engine};
+use super::state::State;
+use crate::auth::Caller;
+use crate::change::ChangeName;
 use crate::node::{Done, Node};
+use crate::shard_map::SpanSet;
 use crate::shard_map::messages::{Request, Response, ShardMessage, ShardMessages};
+use crate::watch::Hub;
+use crate::{Consistency, Query};
 
 /// Once its responses have the size of so many pieces, a job leaves the other requests for later.
 /// Thousands of requests may become due together, each for a page.
@@ -45,13 +93,13 @@ const PIECES_AT_ONCE_MAX: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Sharding {
-    pub calls: Calls,
-    pub reads: reads::Reads,
-    pub watches: watches::Watches,
-    pub backups: backups::Backups,
-    pub copies: copies::Copies,
-    pub sweep_delay: sweep_delay::SweepDelay,
-    pub planning: planning::Planning,
+    calls: Calls,
+    reads: reads::Reads,
+    watches: watches::Watches,
+    backups: backups::Backups,
+    copies: copies::Copies,
+    sweep_delay: sweep_delay::SweepDelay,
+    planning: planning::Planning,
     results: results::Results,
     pins: pins::Pins,
 }
@@ -68,7 +116,7 @@ impl Sharding {
         base.state.now += base.state.config.sharding.tick;
         base.state.leader = leader;
 
-        base.persist_holdings(out);
+        persist_holdings(base, out);
         self.copies.tick(&base.state.config.sharding);
         self.pins.tick(&mut base.state);
         self.report(base, is_log_large, out);
@@ -110,9 +158,138 @@ impl Sharding {
         }
     }
 
+    /// Answers a query from the keys of several members.
+    pub fn read<K: Kv>(
+        &mut self,
+        state: &mut State<K>,
+        id: RequestId,
+        query: Query,
+        consistency: Consistency,
+        out: &mut Output<Node>,
+    ) {
+        self.reads.gather(state, id, query, consistency, out);
+    }
+
+    /// Answers with one page of a span, from a member that holds it.
+    pub fn read_page<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        id: RequestId,
+        span: Span,
+        request: RangeRequest,
+        consistency: Consistency,
+        out: &mut Output<Node>,
+    ) {
+        self.reads.gather_page(state, id, span, request, consistency, out);
+    }
+
+    /// Answers [`Job::DoubtfulLeaseKeys`](crate::node::Job::DoubtfulLeaseKeys) from all shards.
+    pub fn read_doubtful_keys<K: Kv>(
+        &mut self,
+        state: &State<K>,
+        id: RequestId,
+        lease: LeaseId,
+        caller: Caller,
+        writes: bool,
+        out: &mut Output<Node>,
+    ) {
+        self.reads.gather_doubtful_keys(state, id, lease, caller, writes, out);
+    }
+
+    /// Fetches a page of a backup from the members that hold its keys.
+    pub fn backup_page<K: Kv>(
+        &mut self,
+        base: &Base<K>,
+        id: RequestId,
+        span: Span,
+        cursor: CopyCursor,
+        compacted: Revision,
+        until: Revision,
+    ) {
+        self.backups.fetch(base, &mut self.calls, id, span, cursor, compacted, until);
+    }
+
+    /// Queues committed entries while a copy pauses. Otherwise it returns them, to be applied.
+    #[inline]
+    pub fn queue_during_pause(&mut self, entries: Vec<Entry>) -> Option<Vec<Entry>> {
+        self.copies.queue_during_pause(entries)
+    }
+
+    /// Ends the pause of a copy, if there is one, and returns the entries that it has queued.
+    pub fn end_pause(&mut self) -> Option<Vec<Entry>> {
+        self.copies.end_pause()
+    }
+
+    /// Lets the copies go on. Returns `true` if it has stopped early, because the pause has to end.
+    pub fn advance_copies<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) -> bool {
+        self.copies.advance(base, &mut self.calls, out)
+    }
+
+    /// Whether the map may ask for a copy that has not begun.
+    pub fn may_begin_copy(&self) -> bool {
+        !self.copies.is_reviewed()
+    }
+
+    /// Takes up the abandoned shards that damage has kept from this member. No entry may be applied
+    /// before that.
+    pub fn prepare_batch<K: Kv>(&mut self, state: &mut State<K>) -> Result<(), Damaged> {
+        if state.owes_abandoned {
+            self.copies.abandon(&Span::ALL);
+            state.hold_abandoned();
+        }
+        if state.owes_abandoned { Err(Damaged) } else { Ok(()) }
+    }
+
+    /// Follows the entry at `index`, which all members apply alike, if it has changed the map.
+    pub fn follow_entry<K: Kv>(&mut self, state: &State<K>, index: Index) {
+        if state.map.is_divided() && state.map.version == index {
+            self.copies.review(state);
+        }
+    }
+
+    /// Ends the work on a range that an entry has given up. `revision` is the one after that entry.
+    pub fn follow_abandonment(&mut self, hub: &mut Hub, range: &AbandonedRange, revision: Revision) {
+        self.copies.abandon(&range.span);
+        self.watches.skip_to(hub, range.revision_before, revision);
+    }
+
+    /// Follows a batch, before its events are published. The watches have those up to `published`.
+    pub fn finish_batch<K: Kv>(
+        &mut self,
+        base: &mut Base<K>,
+        published: Revision,
+        denied: Vec<ChangeName>,
+        out: &mut Output<Node>,
+    ) {
+        if !base.state.map.is_divided() {
+            return;
+        }
+        self.watches.sort(base, published);
+        // A leader judges removals by the map that it has when the entry is applied.
+        base.reports.report_status(&base.state, out);
+        out.done.extend(denied.into_iter().map(Done::Denied));
+    }
+
+    /// Gives up the unfinished copies while the store has gaps. Only keys that are complete up to
+    /// the store's revision can be repaired.
+    pub fn drop_copies_with_gaps<K: Kv>(&mut self, state: &mut State<K>, is_news: bool) {
+        let State { store, holdings, map, .. } = state;
+        let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
+        if map.is_divided() && may_copy && store.damage().has_gaps {
+            holdings.drop_partial(store, &SpanSet::all());
+            self.copies.abandon(&Span::ALL);
+            expect_engine(store.flush());
+        }
+    }
+
     /// Continues after a snapshot of the shared state, which has applied these proposals of this
-    /// node.
-    pub fn follow_snapshot<K: Kv>(&mut self, base: &mut Base<K>, sequences: &[u64]) {
+    /// node. The store was at the revision `seen` before.
+    pub fn follow_snapshot<K: Kv>(&mut self, base: &mut Base<K>, seen: Revision, sequences: &[u64]) {
+        for (span, revision) in expect_engine(base.state.abandoned()) {
+            if revision > seen {
+                self.copies.abandon(&span);
+            }
+        }
         for sequence in sequences {
             self.reads.end_decision(*sequence);
         }
@@ -124,6 +301,9 @@ impl Sharding {
 
     /// Finishes a job: answers the calls that can be answered now, and sends what has piled up.
     pub fn finish_job<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
+        if !base.state.map.is_divided() {
+            return;
+        }
         base.reports.report_status(&base.state, out);
         self.planning.follow_map(base);
         self.reads.begin(base, &mut self.calls, out);
@@ -132,20 +312,45 @@ impl Sharding {
         self.deliver(base, out);
     }
 
-    /// Whether pages from this member's own store have left fetches that can go on, or requests of
-    /// other members wait only for their turn.
-    pub fn has_idle_work<K: Kv>(&self, state: &State<K>) -> bool {
-        self.watches.has_work() || self.calls.has_due_request(state.point.index)
+    /// Whether [`Sharding::idle`] or [`Sharding::clear`] has something to do now.
+    pub fn has_idle_work<K: Kv>(&self, base: &Base<K>) -> bool {
+        may_clear(base) || may_take_census(base) || self.has_pages_due(&base.state)
     }
 
-    /// Continues such work by one page, between other jobs. Returns whether there is more.
+    /// Continues fetches, requests and the census by one page, between other jobs. Returns whether
+    /// there is more.
     pub fn idle<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) -> bool {
+        if !base.state.map.is_divided() {
+            return false;
+        }
         self.sweep_delay.follow(&mut base.state);
-        if self.has_idle_work(&base.state) {
+        if self.has_pages_due(&base.state) {
             self.watches.fetch(base, &mut self.calls, out);
             self.deliver(base, out);
         }
-        self.planning.idle(base) || self.has_idle_work(&base.state)
+        self.planning.idle(base) || self.has_pages_due(&base.state)
+    }
+
+    /// Removes some keys of dropped shards, if it may. Returns whether there is more to do now.
+    pub fn clear<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) -> bool {
+        if !may_clear(base) {
+            return false;
+        }
+        if upkeep::clear(base, out) == Sweep::Done {
+            self.copies.review(&base.state);
+        }
+        may_clear(base)
+    }
+
+    /// The revision up to which compacted history is not kept for the watches of other members.
+    pub fn sweepable(&self) -> Revision {
+        self.sweep_delay.sweepable()
+    }
+
+    /// Whether pages from this member's own store have left fetches that can go on, or requests of
+    /// other members wait only for their turn.
+    fn has_pages_due<K: Kv>(&self, state: &State<K>) -> bool {
+        self.watches.has_work() || self.calls.has_due_request(state.point.index)
     }
 
     /// Sends this member's report, and lets a leader change the map, when these are due.

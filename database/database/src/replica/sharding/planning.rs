@@ -8,6 +8,7 @@ use synod_storage::kv::Kv;
 use super::busy_keys::BusyKeys;
 use super::calls::Calls;
 use super::sizes::Sizes;
+use super::upkeep::may_take_census;
 use crate::node::{Done, Node};
 use crate::replica::base::Base;
 use crate::replica::reports::Reports;
@@ -24,7 +25,7 @@ const REPORTS_BETWEEN: u32 = 2;
 const CUT_OFF_SILENCES: u32 = 2;
 
 #[derive(Default)]
-pub(in crate::replica) struct Planning {
+pub(super) struct Planning {
     pub sizes: Sizes,
     pub planner: Planner,
     /// The next step and the obstacles to others, if this member leads.
@@ -55,10 +56,10 @@ impl Planning {
 
     /// Continues the census. Returns whether there is more to do.
     pub fn idle<K: Kv>(&mut self, base: &mut Base<K>) -> bool {
-        if base.may_take_census() && self.sizes.count(base) {
+        if may_take_census(base) && self.sizes.count(base) {
             self.due = Duration::ZERO;
         }
-        base.may_take_census()
+        may_take_census(base)
     }
 
     pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
@@ -104,7 +105,8 @@ impl Planning {
     }
 
     fn report<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
-        let Base { state, reports, impairment, .. } = base;
+        let is_damaged = base.is_damaged();
+        let Base { state, reports, .. } = base;
         let me = state.config.me;
         let members = Vec::from_iter(state.point.configuration.members());
         let loads = members.iter().filter(|id| **id != me).filter_map(|id| reports.load_of(*id));
@@ -119,7 +121,7 @@ impl Planning {
         let fitness = Fitness {
             room_bytes,
             is_disk_full: state.disk.is_full(),
-            is_damaged: state.store.is_damaged() || impairment.stalled.is_some(),
+            is_damaged,
             busy_cuts: self.busy_keys.cuts(state, is_busy),
         };
 
@@ -179,9 +181,7 @@ fn is_cut_off<K: Kv>(state: &State<K>, reports: &Reports) -> bool {
 }
 
 /// The figures of each shard, from the replicas that have reported since the last plan.
-pub(in crate::replica) fn shard_loads<K: Kv>(
-    Base { state, reports, .. }: &Base<K>,
-) -> Vec<Option<ShardLoad>> {
+pub(super) fn shard_loads<K: Kv>(Base { state, reports, .. }: &Base<K>) -> Vec<Option<ShardLoad>> {
     let mut loads: Vec<Option<ShardLoad>> = vec![None; state.map.shards.len()];
     let sound =
         state.point.configuration.members().filter(|id| reports.condition(state, *id) == Condition::Sound);

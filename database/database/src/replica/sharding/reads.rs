@@ -21,7 +21,8 @@ use crate::auth::{Access, AuthState, Caller};
 use crate::decided::{Decided, leases_of};
 use crate::node::{Applied, Done, Node, Refusal, Reply};
 use crate::replica::base::Base;
-use crate::replica::state::{State, expect_engine};
+use crate::replica::failure::expect_engine;
+use crate::replica::state::State;
 use crate::shard_map::ShardError;
 use crate::shard_map::messages::Response;
 use crate::{Answer, Consistency, Query};
@@ -30,7 +31,7 @@ use crate::{Answer, Consistency, Query};
 const READS_MAX: usize = 50_000;
 
 #[derive(Default)]
-pub(in crate::replica) struct Reads {
+pub(super) struct Reads {
     /// The number of the newest open read.
     last: u64,
     open: BTreeMap<u64, Read>,

@@ -7,7 +7,8 @@ use synod_storage::mvcc::{
 };
 
 use crate::ShardFlaw;
-use crate::replica::state::{State, expect_engine, unless_damaged};
+use crate::replica::failure::{expect_engine, unless_damaged};
+use crate::replica::state::State;
 use crate::shard_map::messages::{EventsRequest, PageRequest, Response, bytes_of};
 
 /// The most keys in a page that is read backward. Their size is known only afterwards.

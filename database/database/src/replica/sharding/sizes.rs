@@ -11,7 +11,8 @@ use synod_raft::Index;
 use synod_storage::kv::{Kv, Span};
 
 use crate::replica::base::Base;
-use crate::replica::state::{State, expect_engine};
+use crate::replica::failure::expect_engine;
+use crate::replica::state::State;
 use crate::shard_map::{ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
@@ -23,7 +24,7 @@ const RATE_SECONDS: u64 = 1_000;
 const RATE_MILLIS: u64 = RATE_SECONDS * 1_000;
 
 #[derive(Default)]
-pub(in crate::replica) struct Sizes {
+pub(super) struct Sizes {
     /// The plan to which `shards` belong.
     planned: Index,
     /// By rank.

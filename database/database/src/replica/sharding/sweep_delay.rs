@@ -12,7 +12,7 @@ use synod_storage::mvcc::Revision;
 use crate::replica::state::State;
 
 #[derive(Default)]
-pub(in crate::replica) struct SweepDelay {
+pub(super) struct SweepDelay {
     /// The compacted revision that the sweep follows; `None` while the keyspace is whole.
     allowed: Option<Revision>,
     /// Later compactions, the oldest first. There is at most one for each tick.

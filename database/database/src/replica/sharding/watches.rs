@@ -44,7 +44,7 @@ const FETCH_PAGES: usize = 4;
 const TURN_ENTRIES: u64 = 2_048;
 
 #[derive(Default)]
-pub(in crate::replica) struct Watches {
+pub(super) struct Watches {
     /// The plan to which all ranks refer.
     planned: Index,
     /// The last revision whose changes are noted.

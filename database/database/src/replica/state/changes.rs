@@ -1,16 +1,14 @@
 //! What each change does to the state, and which permission it needs.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
-use std::hash::Hasher as _;
 
 use bytes::Bytes;
-use synod_machine::{Fingerprint, NodeId};
+use synod_machine::NodeId;
 use synod_raft::Index;
-use synod_storage::kv::{Kv, Span};
+use synod_storage::kv::Kv;
 use synod_storage::mvcc::{self, FirstOutcome, LeaseId, Operation, Outcome, Store, StoreError, Tolerance};
 
-use super::{Damaged, State, expect_engine, seconds, unless_damaged};
+use super::{State, seconds};
 use crate::auth::{
     Access, AuthError, Caller, META_STATE, META_VERSION, Replays, Rights, TicketLogin, UserChange,
 };
@@ -19,12 +17,10 @@ use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
 use crate::node::{Applied, Refusal, Reply};
-use crate::replica::batch::{AbandonedRange, Batch};
+use crate::replica::batch::Batch;
+use crate::replica::failure::{Damaged, expect_engine, unless_damaged};
 use crate::session::INTERNAL;
-use crate::shard_map::{
-    Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, Positions, ShardChange, ShardMap,
-};
-use crate::{DamageFlaw, MembershipAction, MembershipChange, times};
+use crate::{MembershipAction, MembershipChange, times};
 
 impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
@@ -68,7 +64,7 @@ impl<K: Kv> State<K> {
         }
 
         let learners_max = change.learners_max();
-        let State { store, cluster, map, point, .. } = self;
+        let State { store, cluster, .. } = self;
         match change {
             Change::Store(_) | Change::Guarded(..) | Change::Move(_) => {
                 unreachable!("operations are applied to the keys")
@@ -93,7 +89,10 @@ impl<K: Kv> State<K> {
             }
             Change::Publish(attributes) => cluster.publish(store, attributes),
             Change::Votes(_, change) => cluster.change_votes(store, index, change),
-            Change::Cluster(_, change) => cluster.change(store, map, point, origin, change),
+            Change::Cluster(_, change) => {
+                let change = self.screen_comparison(change);
+                self.cluster.change(&mut self.store, &self.point, origin, change);
+            }
             Change::Compared { at, sums, .. } => cluster.compare_shards(store, origin, at, &sums),
         }
         Reply::Completed
@@ -215,17 +214,7 @@ impl<K: Kv> State<K> {
 
     /// What an entry did when it was first applied.
     pub fn first_outcome(&self, index: Index) -> FirstOutcome {
-        if self.has_damage_flaw(DamageFlaw::ReplayGuesses) {
-            return FirstOutcome::None;
-        }
-        self.outcomes.of(index, || self.lost_keys())
-    }
-
-    /// A hash of the spans in which keys may be missing, if these are the only damage of keys.
-    pub fn lost_keys(&self) -> Option<u64> {
-        let mut hasher = Fingerprint::default();
-        hasher.write(&self.store.only_lost_keys()?.to_bytes());
-        Some(hasher.finish())
+        self.outcomes.of(index, &self.store, &self.config)
     }
 
     /// Records the outcome of the present entry.
@@ -245,9 +234,7 @@ impl<K: Kv> State<K> {
             (Operation::LeaseRevoke { id }, Ok(_)) => batch.applied.leases.push((*id, None)),
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
                 batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
-                if self.map.is_divided() {
-                    self.lease_spans.note_grant(*id);
-                }
+                self.track_lease(*id);
                 // They belonged to an earlier lease with this id.
                 batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
@@ -311,123 +298,15 @@ impl<K: Kv> State<K> {
         }
 
         let is_promotion = matches!(change.action, MembershipAction::Promote(_));
-        let before = self.map.positions();
         let changed = self.cluster.change_list(&mut self.store, index, change, learners_max);
         self.tally.promotions += u64::from(is_promotion && changed.is_ok());
 
-        if changed.is_ok()
-            && self.map.is_divided()
-            && let Some(list) = self.cluster.list()
-        {
-            let has_changed_map = self.map.follow_members(index, list);
-            if has_changed_map {
-                self.store_map(before);
-            }
+        if changed.is_ok() {
+            self.follow_members(index);
         }
         // This only drops the intents about former members.
         self.change_intents(|_, _| {});
         Reply::Membership(changed)
-    }
-
-    fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
-        let before = self.map.positions();
-        let pinned = self.intents.pinned_spans(&self.map);
-        if let Err(error) = self.map.change(index, change.clone(), &self.members()) {
-            return Reply::ShardError(error);
-        }
-        self.store_map(before);
-
-        match change {
-            ShardChange::Auto(mode) => {
-                self.auto = mode;
-                self.store.set_meta(META_AUTO, Some(mode.to_bytes()));
-            }
-            ShardChange::Abandon(order) => {
-                let span = self.map.span(order.rank as usize);
-                batch.abandoned =
-                    Some(AbandonedRange { span: span.clone(), revision_before: self.store.revision() });
-                self.abandon(&span);
-            }
-            ShardChange::Intend(change) => self.change_intents(|intents, map| {
-                intents.change(index, *change);
-                intents.follow_splits(&pinned, map);
-            }),
-            ShardChange::Elapse(after, seconds) => {
-                self.change_intents(|intents, _| intents.elapse(index, after, seconds))
-            }
-            ShardChange::Plan(_) => self.change_intents(|intents, map| intents.follow_splits(&pinned, map)),
-            ShardChange::Settle(_) => {}
-        }
-        Reply::Completed
-    }
-
-    /// Changes the intents, and drops those about former members and shards.
-    fn change_intents(&mut self, change: impl FnOnce(&mut Intents, &ShardMap)) {
-        let mut intents = self.intents.clone();
-        change(&mut intents, &self.map);
-        intents.prune(&self.map, &self.members());
-        if intents != self.intents {
-            self.store.set_meta(META_INTENTS, Some(intents.to_bytes()));
-            self.intents = intents;
-        }
-    }
-
-    fn members(&self) -> BTreeSet<NodeId> {
-        match self.cluster.list() {
-            Some(list) => list.members.keys().copied().collect(),
-            None => self.point.configuration.members().collect(),
-        }
-    }
-
-    /// Begins a range anew without keys.
-    fn abandon(&mut self, span: &Span) {
-        self.holdings.abandon(&mut self.store, span);
-
-        let before = self.store.revision();
-        // A watch that has seen all revisions so far continues at the next one, which must be compacted.
-        expect_engine(self.store.bump_revision(2));
-        let compacted = self.store.compacted();
-        assert!(compacted > before + 1, "expected a compaction beyond {before} + 1, found {compacted}");
-        self.compacting = true;
-
-        let mut abandoned = expect_engine(self.abandoned());
-        abandoned.retain(|(former, _)| !span.covers(former));
-        abandoned.push((span.clone(), self.store.revision()));
-        self.store.set_meta(META_ABANDONED, Some(abandoned.to_bytes()));
-        self.hold_abandoned();
-    }
-
-    /// Takes up this member's shards that were given up at the newest revision. Clearing their old
-    /// keys flushes, so a crash can interrupt this after the entry counts as applied.
-    /// So can damage, and then the next entry waits until this has succeeded.
-    pub fn hold_abandoned(&mut self) {
-        self.owes_abandoned = unless_damaged(self.try_hold_abandoned()).is_err();
-    }
-
-    fn try_hold_abandoned(&mut self) -> Result<(), StoreError> {
-        let me = self.config.me;
-        let revision = self.store.revision();
-        for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
-            let is_own =
-                self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
-            if is_own && self.holdings.held().within(&span).spans().is_empty() {
-                self.holdings.abandon(&mut self.store, &span);
-                while self.holdings.is_dropped(&span) {
-                    self.flush();
-                    self.holdings.clear_step(&mut self.store, self.config.compact_step_changes)?;
-                }
-                self.holdings.hold_empty(&mut self.store, &span)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn store_map(&mut self, before: Positions) {
-        if !self.config.flaws.apply_again_after_restart {
-            self.map.assert_follows(before);
-        }
-        self.store.set_meta(META_SHARDS, Some(self.map.to_bytes()));
-        self.follow_map();
     }
 }
 

@@ -7,10 +7,10 @@ use synod_raft::{Index, SnapshotMeta};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{Store, StoreError};
 
-use super::expect_engine;
 use crate::codec::{Codec, decode_stored};
 use crate::metadata::{self, META_CLUSTER, META_MEMBERS, META_MEMBERSHIP};
-use crate::shard_map::{META_COMPARISON, ShardComparison, ShardMap};
+use crate::replica::failure::expect_engine;
+use crate::shard_map::{META_COMPARISON, ShardComparison};
 use crate::{
     Alarm, AlarmKind, Attributes, ClusterState, Comparison, Level, MemberChange, MemberList,
     MembershipAction, MembershipChange, MembershipRefusal, VoteChange,
@@ -115,24 +115,19 @@ impl Cluster {
         }
     }
 
-    /// Raises or lowers an alarm, or continues a comparison, by the entry at `point`.
+    /// Raises or lowers an alarm, or continues a comparison, by the entry at `point`. An entry
+    /// whose change does not count only stores them again.
     pub fn change<K: Kv>(
         &mut self,
         store: &mut Store<K>,
-        map: &ShardMap,
         point: &SnapshotMeta,
         origin: NodeId,
-        change: MemberChange,
+        change: Option<MemberChange>,
     ) {
         let revision = store.revision();
         let compacted = store.compacted();
         let now = || Comparison { at: point.index, revision, compacted, hashes: BTreeMap::new() };
-        if map.is_divided() && change == MemberChange::Compare {
-            store.set_meta(META_COMPARISON, Some(ShardComparison::new(point.index, map).to_bytes()));
-        }
-        // A member of a divided keyspace may have hashed a part of it.
-        let is_partial_hash = map.is_divided() && matches!(change, MemberChange::Compared { .. });
-        if !is_partial_hash {
+        if let Some(change) = change {
             self.own.change(change, origin, &point.configuration.voters, now);
         }
         self.store_own(store);

@@ -15,9 +15,9 @@ use synod_raft::Index;
 use synod_storage::kv::{CountCache, Kv, Span};
 use synod_storage::mvcc::{ClearCursor, CopyCursor, CopyPage, Revision, Store, StoreError, Sweep};
 
-use super::expect_engine;
 use crate::codec::{Codec, decode_stored};
 use crate::metadata::{META_HELD, META_UNHELD};
+use crate::replica::failure::expect_engine;
 use crate::shard_map::{ShardMap, SpanSet};
 
 #[derive(Default)]

@@ -9,7 +9,7 @@ use synod_machine::Output;
 use synod_storage::kv::{Kv, Span};
 use synod_storage::mvcc::{KeyChange, LeaseId, Operation, Revision};
 
-use super::{Damaged, State, expect_engine, seconds, unless_damaged};
+use super::{State, seconds};
 use crate::MemberChange;
 use crate::auth::UserChange;
 use crate::change::{Change, Envelope};
@@ -23,6 +23,7 @@ use crate::moving::Room;
 use crate::moving::witness::{self, Witness};
 use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::{AbandonedRange, Batch};
+use crate::replica::failure::{Damaged, expect_engine, unless_damaged};
 
 const OUTDATED: Reply = Reply::Refused(Refusal::Moving);
 /// The reply to a page or a revision whose predecessor was lost on its way to the log.

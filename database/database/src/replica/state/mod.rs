@@ -1,13 +1,14 @@
 //! The state of a replica that is in its store, and its configuration.
 //!
 //! The fields beside the store are decoded copies of its [`metadata`]. [`changes`]
-//! has what each entry does to them.
+//! has what each entry does to them, with [`shards`] for the shard map and [`mirror`] for a move.
 
 mod changes;
 mod cluster;
 mod holdings;
 mod lease_spans;
 mod mirror;
+mod shards;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,27 +22,23 @@ use self::cluster::Cluster;
 use self::holdings::Holdings;
 pub(super) use self::holdings::PersistedKeys;
 use self::lease_spans::LeaseSpans;
-use super::outcomes::FirstOutcomes;
-use super::{ReplicaConfig, ShardingConfig, Tally};
+use super::damage::FirstOutcomes;
+use super::failure::expect_engine;
+use super::{ReplicaConfig, Tally};
+use crate::Level;
 use crate::auth::{AuthState, META_STATE};
 use crate::backup::records::hold_history;
 use crate::codec::{decode_stored, unknown_version};
-use crate::flaws::{DamageFlaw, MaintenanceFlaw, ShardFlaw};
+use crate::flaws::{DamageFlaw, MaintenanceFlaw};
 use crate::lessor::LEASE_SECONDS_MAX;
-use crate::level::{exit_with, too_new};
+use crate::level::too_new;
 use crate::metadata::{self, META_POINT, META_SESSIONS};
 use crate::move_state::MoveState;
 use crate::moving::witness;
 use crate::node::{Applied, Done, Node};
 use crate::quota::{DiskSpace, Quota, Usage};
 use crate::session::Sessions;
-use crate::shard_map::{
-    Abandoned, AutoMode, Intents, META_ABANDONED, META_AUTO, META_INTENTS, META_SHARDS, ShardMap,
-};
-use crate::{Level, Query};
-
-/// A disk needs about this multiple of the bytes that a quota counts, since merges copy them.
-const DISK_BYTES_FACTOR: u64 = 2;
+use crate::shard_map::{AutoMode, Intents, META_AUTO, META_INTENTS, META_SHARDS, ShardMap};
 
 pub(super) struct State<K: Kv> {
     pub config: ReplicaConfig,
@@ -113,13 +110,6 @@ impl<K: Kv> State<K> {
         Ok(state)
     }
 
-    pub fn set_sharding(&mut self, config: ShardingConfig) {
-        self.config.sharding = config;
-        if self.has(ShardFlaw::CopyTooNew) {
-            self.store.import_later_pages();
-        }
-    }
-
     /// Reads the metadata. Everything that an installed snapshot lacks is reset: the state of two
     /// replicas must not be mixed.
     pub fn load(&mut self) -> Result<(), StoreError> {
@@ -152,11 +142,6 @@ impl<K: Kv> State<K> {
         self.holdings.load(&self.store, self.point.index)
     }
 
-    /// The ranges that were given up.
-    pub fn abandoned(&self) -> Result<Abandoned, StoreError> {
-        Ok(decode_stored(self.store.meta(META_ABANDONED)?, "abandoned shards")?.unwrap_or_default())
-    }
-
     /// Writes the changes so far to the engine, in one batch with the position and the sessions.
     pub fn flush(&mut self) {
         self.record_position();
@@ -171,34 +156,13 @@ impl<K: Kv> State<K> {
         self.store.set_meta(META_SESSIONS, Some(self.sessions.encode()));
     }
 
-    /// Gives up the shards that the map has taken from this member.
-    pub fn follow_map(&mut self) {
-        if self.map.is_divided() {
-            self.holdings.follow_map(&mut self.store, &self.map, self.config.me);
-        }
-    }
-
-    /// Whether this member can answer a query from its own store.
-    pub fn can_answer(&self, query: &Query) -> bool {
-        !self.map.is_divided() || query.is_within(self.holdings.held())
-    }
-
     /// Whether this member's keys are corrupt, so that they must not spread.
     pub fn is_corrupt(&self) -> bool {
         self.cluster.is_corrupt(self.config.me)
     }
 
-    pub fn has(&self, flaw: ShardFlaw) -> bool {
-        self.config.sharding.flaw == Some(flaw)
-    }
-
     pub fn has_damage_flaw(&self, flaw: DamageFlaw) -> bool {
         self.config.damage_flaw == Some(flaw)
-    }
-
-    /// When a request fails that makes no progress from now on.
-    pub fn patience_ends(&self) -> Duration {
-        self.now + self.config.sharding.patience
     }
 
     /// All leases, with their times to live.
@@ -236,44 +200,6 @@ impl<K: Kv> State<K> {
         let bytes = if counts_dead_data { self.store.size_bytes() } else { self.store.quota_bytes() };
         let usage = Usage::new(bytes, self.store.revision(), self.store.compacted());
         Usage { is_counting: self.store.is_counting(), ..usage }
-    }
-
-    pub fn lacks_room_for_copies(&self) -> bool {
-        self.quota().stops_copies(self.usage().bytes) || self.disk.is_full()
-    }
-
-    /// The most bytes that the disk allows the store, if that is below the quota. On a full disk it
-    /// is less than the store has, by what the disk lacks.
-    pub fn room_bytes(&self) -> Option<u64> {
-        if self.disk.size_bytes == 0 {
-            return None;
-        }
-        let used = self.usage().bytes;
-        let room = if self.disk.is_full() {
-            used.saturating_sub(self.disk.free_bytes_min().saturating_sub(self.disk.free_bytes))
-        } else {
-            used.saturating_add((self.disk.free_bytes - self.disk.free_bytes_min()) / DISK_BYTES_FACTOR)
-        };
-        let quota = self.config.quota_bytes_max;
-        (quota == 0 || room < quota).then_some(room)
-    }
-}
-
-/// Unwinds with the reason, which the driver reports. There is no panic message or backtrace: a
-/// full disk is not a bug.
-pub(super) fn expect_engine<T>(result: Result<T, StoreError>) -> T {
-    result.unwrap_or_else(|error| exit_with(format!("the store cannot go on: {error}")))
-}
-
-/// The work has met damage, and has changed nothing.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Damaged;
-
-/// As [`expect_engine`], but damage does not end the member.
-pub(super) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<T, Damaged> {
-    match result {
-        Err(error) if error.is_damage() => Err(Damaged),
-        result => Ok(expect_engine(result)),
     }
 }
 

@@ -10,12 +10,17 @@
 //! durable before its reply. So the record also names the lost keys with which the replica has run.
 
 use std::collections::VecDeque;
+use std::hash::Hasher as _;
 
 use bytes::{BufMut, Bytes};
+use synod_machine::Fingerprint;
 use synod_raft::{EntryId, Index, Term};
-use synod_storage::mvcc::FirstOutcome;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{FirstOutcome, Store};
 
 use crate::codec::{Codec, decode};
+use crate::flaws::DamageFlaw;
+use crate::replica::ReplicaConfig;
 
 /// The most runs. Beyond that, the oldest outcomes are forgotten.
 const RUNS_MAX: usize = 1 << 17;
@@ -136,8 +141,8 @@ impl Codec for Outcomes {
 
 /// What a replica knows about earlier applications of its entries.
 #[derive(Default)]
-pub(super) struct FirstOutcomes {
-    pub recorded: Outcomes,
+pub(in crate::replica) struct FirstOutcomes {
+    recorded: Outcomes,
     /// No later entry has been applied by an earlier life, or by a member that cannot be asked.
     repeated_through: Index,
     /// Whether the record has all operations that earlier lives have applied.
@@ -147,39 +152,46 @@ pub(super) struct FirstOutcomes {
 }
 
 impl FirstOutcomes {
-    /// What the entry did when it was first applied. `lost_keys` gives the hash of those now.
-    pub fn of(&self, index: Index, lost_keys: impl FnOnce() -> Option<u64>) -> FirstOutcome {
-        if index > self.repeated_through {
+    /// The record, for the driver to save.
+    pub fn recorded(&self) -> &Outcomes {
+        &self.recorded
+    }
+
+    /// What the entry did when it was first applied.
+    pub fn of<K: Kv>(&self, index: Index, store: &Store<K>, config: &ReplicaConfig) -> FirstOutcome {
+        if index > self.repeated_through || config.damage_flaw == Some(DamageFlaw::ReplayGuesses) {
             return FirstOutcome::None;
         }
         match self.recorded.get(index) {
             Some(outcome) => outcome,
             // The replica decides as it would have done before the crash.
-            None if self.inherited_loss.is_some() && self.inherited_loss == lost_keys() => FirstOutcome::None,
+            None if self.inherited_loss.is_some() && self.inherited_loss == lost_keys_of(store) => {
+                FirstOutcome::None
+            }
             None => FirstOutcome::Unknown,
         }
     }
 
     /// The lost keys that the record may name for a store that has these, and has `applied` so
     /// much.
-    pub fn lost_keys_to_record(&self, lost_keys: Option<u64>, applied: Index) -> Option<u64> {
+    pub(super) fn lost_keys_to_record(&self, lost_keys: Option<u64>, applied: Index) -> Option<u64> {
         let is_past_doubt = applied >= self.repeated_through || lost_keys == self.inherited_loss;
         if is_past_doubt { lost_keys } else { None }
     }
 
     /// The lost keys that the record names.
-    pub fn lost_keys(&self) -> Option<u64> {
+    pub(super) fn lost_keys(&self) -> Option<u64> {
         self.recorded.lost_keys
     }
 
     /// Names the lost keys of a store that has just been made durable.
-    pub fn set_lost_keys(&mut self, lost_keys: Option<u64>) {
+    pub(super) fn set_lost_keys(&mut self, lost_keys: Option<u64>) {
         self.recorded.lost_keys = lost_keys;
     }
 
-    /// Takes the record of the earlier lives, for a store that has started with these `lost_keys`.
-    pub fn recall(&mut self, mut recorded: Outcomes, is_complete: bool, lost_keys: Option<u64>) {
-        if recorded.lost_keys != lost_keys {
+    /// Takes the record of the earlier lives, for a store that has just started.
+    pub fn recall<K: Kv>(&mut self, mut recorded: Outcomes, is_complete: bool, store: &Store<K>) {
+        if recorded.lost_keys != lost_keys_of(store) {
             recorded.lost_keys = None;
         }
         self.inherited_loss = recorded.lost_keys;
@@ -211,6 +223,13 @@ impl FirstOutcomes {
     pub fn forget_through(&mut self, index: Index) {
         self.recorded.forget_through(index);
     }
+}
+
+/// A hash of the spans in which keys may be missing, if these are the only damage of keys.
+pub(super) fn lost_keys_of<K: Kv>(store: &Store<K>) -> Option<u64> {
+    let mut hasher = Fingerprint::default();
+    hasher.write(&store.only_lost_keys()?.to_bytes());
+    Some(hasher.finish())
 }
 
 #[cfg(test)]

@@ -26,9 +26,7 @@ use synod_raft::{Index, SnapshotMeta};
 use synod_storage::kv::Kv;
 use synod_storage::mvcc::{SnapshotCursor, View};
 
-use super::base::Base;
-use super::sharding::Sharding;
-use super::snapshots::{Installation, Snapshots};
+use super::host::{Applier, Host, Installation};
 use crate::node::{Done, Node, RepairMessage};
 use crate::repair::message::{ChunkRequest, Repair, StoreChunk};
 
@@ -117,12 +115,12 @@ impl<K: Kv> Replacement<K> {
     pub fn answer(
         &mut self,
         now: Mono,
-        base: &Base<K>,
+        host: &impl Host<Engine = K>,
         from: NodeId,
         request: ChunkRequest,
         out: &mut Output<Node>,
     ) {
-        let chunk = self.read_chunk(now, base, from, &request);
+        let chunk = self.read_chunk(now, host, from, &request);
         if chunk.as_ref().is_none_or(|chunk| chunk.next.is_none()) {
             self.offers.remove(&from);
         }
@@ -132,12 +130,11 @@ impl<K: Kv> Replacement<K> {
     fn read_chunk(
         &mut self,
         now: Mono,
-        base: &Base<K>,
+        host: &impl Host<Engine = K>,
         peer: NodeId,
         request: &ChunkRequest,
     ) -> Option<StoreChunk> {
-        let state = &base.state;
-        if state.is_corrupt() || state.store.is_damaged() || state.map.is_divided() {
+        if host.is_corrupt() || host.store().is_damaged() || !host.snapshot_has_keys() {
             return None;
         }
 
@@ -147,7 +144,7 @@ impl<K: Kv> Replacement<K> {
             if self.offers.get(&peer).is_some_and(|offer| offer.point.index <= request.applied) {
                 self.offers.remove(&peer);
             }
-            let new = || Offer { point: state.point.clone(), view: state.store.view(), until: now };
+            let new = || Offer { point: host.point().clone(), view: host.store().view(), until: now };
             self.offers.entry(peer).or_insert_with(new);
         }
 
@@ -160,7 +157,7 @@ impl<K: Kv> Replacement<K> {
             }
             Some(_) => return None,
         };
-        let chunk = offer.view.snapshot_chunk(&cursor, state.config.chunk_bytes).ok()?;
+        let chunk = offer.view.snapshot_chunk(&cursor, host.config().chunk_bytes).ok()?;
         let next = chunk.next.map(|next| next.encode());
         Some(StoreChunk { point: offer.point.clone(), data: chunk.bytes, next })
     }
@@ -180,12 +177,11 @@ impl<K: Kv> Replacement<K> {
     }
 
     /// Installs a chunk that has come, and asks for the next. Returns the time of the next step.
-    pub fn step(
+    pub fn step<H: Host>(
         &mut self,
         now: Mono,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
-        snapshots: &mut Snapshots<K>,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> Option<Mono> {
         if !self.offers.is_empty() {
@@ -194,15 +190,15 @@ impl<K: Kv> Replacement<K> {
         }
 
         let mut fetch = self.fetch.take()?;
-        let Some(passed) = last_passed(base) else {
+        let Some(passed) = host.impairment().last_stalled() else {
             // A repair has helped after all.
-            snapshots.drop_incoming();
+            applier.drop_incoming();
             return None;
         };
 
         if let Some(chunk) = fetch.early.take_if(|chunk| chunk.point.index <= passed) {
             let index = chunk.point.index;
-            match snapshots.install_repair(base, sharding, &fetch.request.cursor, chunk, out) {
+            match applier.install(host, &fetch.request.cursor, chunk, out) {
                 Installation::Continues(cursor) => {
                     fetch.request.snapshot = Some(index);
                     fetch.request.cursor = cursor;
@@ -231,16 +227,11 @@ impl<K: Kv> Replacement<K> {
 
         if fetch.sent > REQUESTS_MAX {
             self.failures += if is_out_of_reach { FAILURES_MAX } else { 1 };
-            snapshots.drop_incoming();
+            applier.drop_incoming();
             return None;
         }
         let due = fetch.due;
         self.fetch = Some(fetch);
         Some(due)
     }
-}
-
-/// The last entry that the node has passed to a replica that waits for a repair.
-fn last_passed<K: Kv>(base: &Base<K>) -> Option<Index> {
-    base.impairment.stalled.as_ref()?.last().map(|entry| entry.index)
 }

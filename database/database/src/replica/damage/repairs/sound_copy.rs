@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use synod_machine::NodeId;
 use synod_raft::Index;
-use synod_storage::kv::Kv;
 
 use super::in_vain::Round;
-use super::others::has_other_copies;
+use super::others::can_others_elect;
 use crate::flaws::DamageFlaw;
 use crate::repair::message::Standing;
-use crate::replica::base::Base;
+use crate::replica::damage::host::{Coverage, Host};
 
 /// The search for a sound copy of this member's keys.
 #[derive(Default)]
@@ -32,7 +31,7 @@ pub(super) struct SoundCopy {
 struct SeemsSpare {
     /// The entry that waited.
     entry: Index,
-    /// The replica's time.
+    /// On the clock of the reports.
     since: Duration,
 }
 
@@ -49,42 +48,48 @@ impl SoundCopy {
     }
 
     /// Decides from a finished `round` how to get past an `entry`.
-    pub fn look_for<K: Kv>(&mut self, base: &Base<K>, round: &Round, entry: Index) {
+    pub fn look_for(&mut self, host: &impl Host, round: &Round, entry: Index) {
         let is_past = |peer: Standing| peer.is_sound && peer.applied >= entry;
-        let needs_all = base.state.has_damage_flaw(DamageFlaw::NeedsAllOthersSound);
+        let needs_all = host.has_flaw(DamageFlaw::NeedsAllOthersSound);
         if needs_all && !round.all_say(|_, peer| is_past(peer)) {
             return;
         }
 
         let past: Vec<NodeId> =
             round.answers().filter(|(_, peer)| is_past(*peer)).map(|(id, _)| id).collect();
-        if !base.state.map.is_divided() && !past.is_empty() {
+        if host.snapshot_has_keys() && !past.is_empty() {
             // Each round asks another member, in case the link to one is too slow.
             self.choices += 1;
             self.peer = Some(past[self.choices % past.len()]);
         }
 
-        let waits_for_me = |id: NodeId, peer: Standing| id > base.state.config.me && !peer.is_sound;
+        let waits_for_me = |id: NodeId, peer: Standing| id > host.config().me && !peer.is_sound;
         let is_my_turn = round.all_say(|id, peer| is_past(peer) || waits_for_me(id, peer));
-        if past.is_empty() || !is_my_turn || !has_other_copies(base, &past) {
+        if past.is_empty() || !is_my_turn || !can_others_elect(host) {
             self.forget_proof();
             return;
         }
 
-        let is_proven = !base.state.map.is_divided() || self.confirm_shards(base, past, entry);
-        self.may_recover_at = is_proven.then_some(entry);
+        match host.coverage(&past) {
+            Coverage::Incomplete => self.forget_proof(),
+            Coverage::Reported => {
+                let is_proven = self.confirm_reports(host, past, entry);
+                self.may_recover_at = is_proven.then_some(entry);
+            }
+            Coverage::Certain => self.may_recover_at = Some(entry),
+        }
     }
 
-    /// Whether the `sound` members are proven to hold all shards of this one.
+    /// Whether the `sound` members are proven to hold all keys of this one.
     ///
     /// A peer may have found its own damage only by this question, and its last report may be from
     /// before the loss of its disk. So only a later round and later reports are a proof.
-    fn confirm_shards<K: Kv>(&mut self, base: &Base<K>, mut sound: Vec<NodeId>, entry: Index) -> bool {
+    fn confirm_reports(&mut self, host: &impl Host, mut sound: Vec<NodeId>, entry: Index) -> bool {
         let Some(spare) = self.seems_spare.filter(|spare| spare.entry == entry) else {
-            self.seems_spare = Some(SeemsSpare { entry, since: base.state.now });
+            self.seems_spare = Some(SeemsSpare { entry, since: host.report_time() });
             return false;
         };
-        sound.retain(|peer| base.reports.has_reported_after(*peer, spare.since));
-        has_other_copies(base, &sound)
+        sound.retain(|peer| host.has_reported_after(*peer, spare.since));
+        host.coverage(&sound) != Coverage::Incomplete
     }
 }

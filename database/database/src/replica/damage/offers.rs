@@ -1,26 +1,22 @@
 //! Takes the keys that `synod repair` offers from a backup or a standby.
 
 use synod_machine::Output;
-use synod_storage::kv::{Kv, Reader};
+use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, StoreError, Supplied, SupplyObstacle, View};
 
-use super::base::Base;
-use super::state::{State, expect_engine, unless_damaged};
+use super::host::Host;
 use crate::backup::Record;
 use crate::moving::witness;
 use crate::node::Node;
 use crate::repair::outside_copy::{Offer, OutsideCopy, Receipt};
+use crate::replica::failure::{expect_engine, unless_damaged};
 
 /// Restores what an offer has, durably. An error is a refusal, and has changed nothing.
-pub(super) fn take<K: Kv>(
-    base: &mut Base<K>,
-    offer: &Offer,
-    out: &mut Output<Node>,
-) -> Result<Receipt, String> {
-    check_is_only_copy(&base.state)?;
-    expect_engine(base.state.store.flush());
+pub(super) fn take(host: &mut impl Host, offer: &Offer, out: &mut Output<Node>) -> Result<Receipt, String> {
+    check_is_only_copy(host)?;
+    expect_engine(host.store_mut().flush());
 
-    let view = base.state.store.resident_view();
+    let view = host.store().resident_view();
     let mut receipt = Receipt::default();
     if let Some(copy) = offer.copy {
         let Some(shared) = expect_engine(shared_revision(copy, &view)) else {
@@ -32,17 +28,17 @@ pub(super) fn take<K: Kv>(
                 return Err(copy.refusal().to_owned());
             }
             let further_damage = Supplied { restored: 0, obstacle: Some(SupplyObstacle::Busy) };
-            receipt.supplied = match base.state.store.take_supply(supply, copy.sub_revisions()) {
+            receipt.supplied = match host.store_mut().take_supply(supply, copy.sub_revisions()) {
                 Err(StoreError::Snapshot(refusal)) => return Err(refusal),
                 supplied => unless_damaged(supplied).unwrap_or(further_damage),
             };
             // A replay must find the keys that later entries have found.
-            base.persist(out);
+            host.persist(out);
         }
     }
 
-    let damage = base.state.store.damage();
-    receipt.lost = base.state.store.lost_keys(&offer.from);
+    let damage = host.store().damage();
+    receipt.lost = host.store().lost_keys(&offer.from);
     receipt.has_lost_history = damage.history > 0;
     receipt.is_examining = damage.has_bad_blocks;
     Ok(receipt)
@@ -64,17 +60,17 @@ fn shared_revision<S: Reader>(copy: OutsideCopy, view: &View<S>) -> Result<Optio
 }
 
 /// Members of one cluster must end with the same data, so none may take keys by itself.
-fn check_is_only_copy<K: Kv>(state: &State<K>) -> Result<(), &'static str> {
-    if state.point.configuration.members().count() > 1 {
+fn check_is_only_copy(host: &impl Host) -> Result<(), &'static str> {
+    if host.point().configuration.members().count() > 1 {
         return Err(
             "expected a single member: the members of a cluster repair each other. `synod status` says what to \
              do if none has the data",
         );
     }
-    if state.map.is_divided() {
+    if host.is_divided() {
         return Err("expected a member without shards. Restore the backup into a new cluster instead");
     }
-    if !state.moving.phase.takes_changes() {
+    if host.is_follower() {
         return Err(
             "expected a member that takes changes, found one that follows another cluster. If it is the standby, \
              give it as --from-standby, and its primary as --endpoints",

@@ -10,17 +10,15 @@ use std::time::Duration;
 
 use synod_machine::{Mono, NodeId, Output};
 use synod_raft::Index;
-use synod_storage::kv::Kv;
 use synod_storage::mvcc::{FirstOutcome, Tolerance};
 
-use super::others::{is_last_copy, members, other_appliers, peers};
+use super::others::{members, peers};
 use super::{Questions, resume};
 use crate::flaws::DamageFlaw;
 use crate::node::Node;
 use crate::repair::message::Standing;
-use crate::replica::base::Base;
-use crate::replica::sharding::Sharding;
-use crate::replica::state::expect_engine;
+use crate::replica::damage::host::{Applier, Coverage, Host};
+use crate::replica::failure::expect_engine;
 
 /// Watches wait for history until the pause has grown to this. Until then the repair may only be
 /// waiting for other work, such as a large deletion.
@@ -38,11 +36,11 @@ struct WaitingEntry {
 impl Questions {
     /// Does what can be done without the data that nobody has supplied. Returns the time of the
     /// next round. Every step comes here until then.
-    pub(super) fn go_on_without<K: Kv>(
+    pub(super) fn go_on_without<H: Host>(
         &mut self,
         now: Mono,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> Mono {
         let has_round_just_ended = self.retries.at.is_none();
@@ -50,118 +48,122 @@ impl Questions {
             self.retries.lengthen_pause(now);
         }
 
-        let next = base.state.point.index.next();
-        let is_last_copy = is_last_copy(base) || base.state.has_damage_flaw(DamageFlaw::GapsAreEmpty);
-        self.tolerate_loss(base, is_last_copy);
+        let next = host.applied().next();
+        let is_last_copy = host.is_last_copy() || host.has_flaw(DamageFlaw::GapsAreEmpty);
+        self.tolerate_loss(host, is_last_copy);
 
-        if let Some(entry) = waiting_entry(base, is_last_copy) {
-            self.try_again(base, sharding, &entry, has_round_just_ended, out);
-            let is_stuck = base.impairment.stalled.is_some() && base.state.point.index < entry.index;
+        if let Some(entry) = waiting_entry(host, is_last_copy) {
+            self.try_again(host, applier, &entry, has_round_just_ended, out);
+            let is_stuck = host.impairment().is_stalled() && host.applied() < entry.index;
             if is_stuck {
-                self.handle_stuck(base, sharding, &entry, has_round_just_ended, out);
+                self.handle_stuck(host, applier, &entry, has_round_just_ended, out);
             }
         } else if has_round_just_ended {
             // Only sweeps and watches wait, and they go by the tolerance that was just set.
-            resume(base, sharding, Tolerance::Strict, out);
+            resume(host, applier, Tolerance::Strict, out);
         }
 
         // Another step is due at once if a later entry waits now, or there was news of damage.
-        let is_stalled = base.impairment.stalled.is_some();
-        let has_advanced = base.state.point.index >= next;
-        let has_news = base.impairment.tolerance == Tolerance::Strict;
+        let is_stalled = host.impairment().is_stalled();
+        let has_advanced = host.applied() >= next;
+        let has_news = host.impairment().tolerance == Tolerance::Strict;
         self.has_work = is_stalled && (has_advanced || has_news);
         self.retries.plan(now, is_stalled)
     }
 
     /// Decides how far sweeps and watches go on without the data.
-    fn tolerate_loss<K: Kv>(&mut self, base: &mut Base<K>, is_last_copy: bool) {
+    fn tolerate_loss(&mut self, host: &mut impl Host, is_last_copy: bool) {
         let round = self.in_vain.round();
-        let damage = base.state.store.damage();
+        let damage = host.store().damage();
         self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && round.is_empty());
 
         // A member that is ahead may have compacted it, and then this one is about to.
-        let do_all_lack_it = round.all_say(|_, peer| peer.applied <= base.state.point.index);
-        base.impairment.is_lost = do_all_lack_it && (is_last_copy || self.retries.pause >= LOST_AT_PAUSE);
-        base.impairment.tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
+        let do_all_lack_it = round.all_say(|_, peer| peer.applied <= host.applied());
+        host.impairment_mut().is_lost =
+            do_all_lack_it && (is_last_copy || self.retries.pause >= LOST_AT_PAUSE);
+        host.impairment_mut().tolerance = if is_last_copy { Tolerance::LastCopy } else { Tolerance::Lenient };
     }
 
     /// Applies the waiting entries again, the first with as much tolerance as the round allows.
-    fn try_again<K: Kv>(
+    fn try_again<H: Host>(
         &self,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         entry: &WaitingEntry,
         has_round_just_ended: bool,
         out: &mut Output<Node>,
     ) {
         let tolerance = if entry.is_decided_alone {
             Tolerance::LastCopy
-        } else if self.has_heard_enough(base) {
+        } else if self.has_heard_enough(host) {
             Tolerance::Lenient
         } else {
             Tolerance::Strict
         };
-        let paused_upkeep = base.impairment.pauses_upkeep;
-        let paused_watches = base.impairment.pauses_watches;
-        resume(base, sharding, tolerance, out);
+        let paused_upkeep = host.impairment().pauses_upkeep;
+        let paused_watches = host.impairment().pauses_watches;
+        resume(host, applier, tolerance, out);
 
-        if !has_round_just_ended && base.state.point.index < entry.index {
+        if !has_round_just_ended && host.applied() < entry.index {
             // Nothing has changed, so that work would meet the same damage in every idle step.
-            base.impairment.pauses_upkeep |= paused_upkeep;
-            base.impairment.pauses_watches |= paused_watches;
+            host.impairment_mut().pauses_upkeep |= paused_upkeep;
+            host.impairment_mut().pauses_watches |= paused_watches;
         }
     }
 
     /// Whether an entry may go on without the previous value, which its event then lacks. A member
     /// that is only cut off waits, and with shards any silent member may be the one that has it.
-    fn has_heard_enough<K: Kv>(&self, base: &Base<K>) -> bool {
+    fn has_heard_enough(&self, host: &impl Host) -> bool {
         let round = self.in_vain.round();
-        let is_only_voter = !peers(base).any(|peer| members(base).voters.contains(&peer));
-        let has_answer = is_only_voter || round.answers().next().is_some();
-        !round.has_silence() || (has_answer && !base.state.map.is_divided())
+        if !round.has_silence() {
+            return true;
+        }
+        let is_only_voter = !peers(host).any(|peer| members(host).voters.contains(&peer));
+        let heard: Vec<NodeId> = round.answers().map(|(member, _)| member).collect();
+        (is_only_voter || !heard.is_empty()) && host.coverage(&heard) == Coverage::Certain
     }
 
     /// Looks for a way past an entry whose effect depends on the lost data.
-    fn handle_stuck<K: Kv>(
+    fn handle_stuck<H: Host>(
         &mut self,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         entry: &WaitingEntry,
         has_round_just_ended: bool,
         out: &mut Output<Node>,
     ) {
-        let is_news = expect_engine(base.state.store.review_damage());
+        let is_news = expect_engine(host.store_mut().review_damage());
         if is_news {
             // The entry has met other damage, which may be repaired.
-            self.begin(base, out);
+            self.begin(host, out);
             return;
         }
 
-        let is_first_time = base.state.first_outcome(entry.index) == FirstOutcome::None;
-        let is_final = is_first_time && self.is_loss_final(base);
+        let is_first_time = host.first_outcome(entry.index) == FirstOutcome::None;
+        let is_final = is_first_time && self.is_loss_final(host);
         // The others must get past the former entry before they no longer see it here.
         if is_final && self.in_vain.round().all_say(|_, peer| peer.applied >= self.stuck_at) {
             self.stuck_at = entry.index;
         }
 
         if has_round_just_ended {
-            self.sound_copy.look_for(base, self.in_vain.round(), entry.index);
+            self.sound_copy.look_for(host, self.in_vain.round(), entry.index);
         }
 
         let is_refused_alone = is_first_time && entry.is_decided_alone;
         let is_refused_by_all = is_final && self.are_all_stuck_at(entry);
         if is_refused_alone || is_refused_by_all {
-            resume(base, sharding, Tolerance::Refusing, out);
-            if base.state.point.index >= entry.index {
+            resume(host, applier, Tolerance::Refusing, out);
+            if host.applied() >= entry.index {
                 self.totals.refused += 1;
             }
         }
     }
 
     /// Whether all members have said that they lack the data, and this store cannot regain it.
-    fn is_loss_final<K: Kv>(&self, base: &Base<K>) -> bool {
+    fn is_loss_final(&self, host: &impl Host) -> bool {
         let round = self.in_vain.round();
-        let store = &base.state.store;
+        let store = host.store();
         let has_heard_all = !round.is_empty() && !round.has_silence();
         has_heard_all && !store.damage().has_gaps && !store.may_regain_values()
     }
@@ -178,16 +180,16 @@ impl Questions {
 
 /// The entry that waits, if one does. If the members that may have applied it are gone, this also
 /// notes that it may have been applied before.
-fn waiting_entry<K: Kv>(base: &mut Base<K>, is_last_copy: bool) -> Option<WaitingEntry> {
-    let first = base.impairment.stalled.as_ref()?.first()?;
-    let index = base.state.point.index.next();
-    let appliers = other_appliers(base, first);
+fn waiting_entry(host: &mut impl Host, is_last_copy: bool) -> Option<WaitingEntry> {
+    let first = host.impairment().stalled.as_ref()?.first()?;
+    let index = host.applied().next();
+    let appliers = host.other_appliers(first);
     let is_only_applier = is_last_copy || appliers.is_empty();
 
     // After a forced start or a removal, the members that applied the entry cannot be asked.
-    let is_left_alone = !is_only_applier && peers(base).next().is_none();
+    let is_left_alone = !is_only_applier && peers(host).next().is_none();
     if is_left_alone {
-        base.state.outcomes.expect_repeats_through(index);
+        host.outcomes_mut().expect_repeats_through(index);
     }
     Some(WaitingEntry { index, appliers, is_decided_alone: is_only_applier || is_left_alone })
 }

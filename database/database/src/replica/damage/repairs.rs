@@ -22,12 +22,14 @@
 //! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
 // This file asks the questions. Its parts:
-// - `others`: the members that can help, and those that have the same keys;
+// - `others`: the members that can help;
 // - `in_vain` and `retries`: what the members have said, and when they are asked again;
 // - `without_data`: rules 3 to 5;
-// - `sound_copy`: rule 6.
+// - `sound_copy`: rule 6;
+// - `report`: what the driver is told.
 mod in_vain;
 mod others;
+mod report;
 mod retries;
 mod sound_copy;
 mod without_data;
@@ -37,25 +39,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_machine::{Mono, NodeId, Output};
 use synod_raft::Index;
-use synod_storage::kv::{Kv, Span};
-use synod_storage::mvcc::{Damage, FirstOutcome, RepairAnswer, RepairStep, Revision, Tolerance};
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::{FirstOutcome, RepairAnswer, RepairStep, Revision, Tolerance};
 
 use self::in_vain::{InVain, Responses};
-use self::others::{is_last_copy, peers};
+use self::others::peers;
+pub use self::report::DamageReport;
 use self::retries::Retries;
 use self::sound_copy::SoundCopy;
-use super::apply::apply;
-use super::base::Base;
+use super::host::{Applier, Host};
 use super::offers;
+use super::outcomes::lost_keys_of;
 use super::replacement::Replacement;
-use super::sharding::Sharding;
-use super::snapshots::Snapshots;
-use super::state::{State, expect_engine, unless_damaged};
 use crate::flaws::DamageFlaw;
 use crate::node::{Done, Node, RepairMessage};
 use crate::repair::message::{Repair, Response, Standing, name_of};
 use crate::repair::outside_copy::{Offer, Receipt};
-use crate::shard_map::SpanSet;
+use crate::replica::failure::{expect_engine, unless_damaged};
 
 /// How often the engine is asked whether it has examined its tables, and a member that is behind
 /// whether it has caught up.
@@ -65,45 +65,8 @@ const LATER_MAX: Duration = Duration::from_secs(2);
 /// The time for an answer. It doubles with the pause, in case the link or the member is only slow.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// The damage of a replica's store, and the progress of its repair.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct DamageReport {
-    /// What is known to be damaged.
-    pub damage: Damage,
-    /// Whether all members have been asked for it in vain.
-    pub is_unrepaired: bool,
-    /// Whether this member has the only copy of its keys.
-    pub is_last_copy: bool,
-    /// Whether the keyspace is divided.
-    pub is_divided: bool,
-    /// Whether the keys are a copy of another cluster's, so that clients cannot change them here.
-    pub is_follower: bool,
-    /// The committed entry that waits for the repair.
-    pub stalled_at: Option<Index>,
-    /// Whether that entry may have been applied before, with an outcome that has no record.
-    pub is_outcome_unknown: bool,
-    /// Whether the snapshot of a sound member is being fetched.
-    pub is_being_replaced: bool,
-    /// How often such a snapshot has replaced the store since the start.
-    pub replaced: u64,
-    /// Whether the member should give up its data directory, and recover in a new one.
-    pub must_recover: bool,
-    /// The committed entries that were refused since the start, because they depend on lost data.
-    pub refused: u64,
-    /// The range of lost keys in which an entry has last replaced or deleted some since the start.
-    pub last_given_up: Option<Span>,
-    /// The revision below which a repair has last given up the history that was held for a backup,
-    /// a standby or a copy, since the start.
-    pub history_given_up_below: Option<Revision>,
-    /// The entries that other members have restored since the start.
-    pub restored: u64,
-    /// The bytes of their answers.
-    pub fetched_bytes: u64,
-}
-
-pub(super) struct Repairs<K: Kv> {
-    pub replacement: Replacement<K>,
+pub(in crate::replica) struct Repairs<K: Kv> {
+    replacement: Replacement<K>,
     questions: Questions,
 }
 
@@ -161,60 +124,31 @@ impl<K: Kv> Repairs<K> {
         self.questions.has_work
     }
 
-    pub fn report(&self, base: &Base<K>) -> DamageReport {
-        let Base { state, impairment, .. } = base;
-        let Repairs { replacement, questions } = self;
-        let damage = state.store.damage();
-        let is_last_copy = is_last_copy(base);
-        let stalled_at = impairment.stalled.as_ref().map(|_| state.point.index.next());
-
-        let has_sound_copy = replacement.is_fetching() || questions.sound_copy.is_in_sight(stalled_at);
-        let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
-        let cannot_replace = state.map.is_divided() || replacement.is_futile();
-        let may_recover = stalled_at.is_some() && questions.sound_copy.may_recover_at == stalled_at;
-        // The sweep does not come while the history is held, and that was asked for.
-        let is_held_in_vain = damage.awaits_hold && questions.in_vain.has_asked();
-        let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
-
-        DamageReport {
-            is_unrepaired: is_given_up && (is_last_copy || !ends_by_sweep),
-            damage,
-            is_last_copy,
-            is_divided: state.map.is_divided(),
-            is_follower: !state.moving.phase.takes_changes(),
-            stalled_at,
-            is_outcome_unknown: stalled_at.is_some_and(|at| state.first_outcome(at) != FirstOutcome::None),
-            is_being_replaced: replacement.is_fetching(),
-            replaced: replacement.successes,
-            must_recover: cannot_replace && may_recover,
-            refused: questions.totals.refused,
-            last_given_up: impairment.last_given_up.clone(),
-            history_given_up_below: questions.totals.history_given_up_below,
-            restored: questions.totals.restored,
-            fetched_bytes: questions.totals.fetched_bytes,
-        }
+    /// Gives way to a snapshot of the leader, of which a chunk has come.
+    pub fn yield_to_leader(&mut self, now: Mono) {
+        self.replacement.yield_to_leader(now);
     }
 
     /// Answers a request, or takes a response.
     pub fn receive(
         &mut self,
         now: Mono,
-        base: &mut Base<K>,
+        host: &mut impl Host<Engine = K>,
         from: NodeId,
         message: RepairMessage,
         out: &mut Output<Node>,
     ) {
         match message.0 {
             Repair::Question(question) => {
-                let answer = self.questions.answer(&base.state, &question);
+                let answer = self.questions.answer(host, &question);
                 let message = RepairMessage(Repair::Response(name_of(&question), answer));
                 out.done(Done::RepairMessage { to: from, message });
             }
-            Repair::Response(name, response) => self.questions.take_response(base, from, name, response),
+            Repair::Response(name, response) => self.questions.take_response(host, from, name, response),
             Repair::Members(members) => {
-                base.impairment.members = base.impairment.stalled.is_some().then_some(members);
+                host.impairment_mut().members = host.impairment().is_stalled().then_some(members);
             }
-            Repair::ChunkWanted(request) => self.replacement.answer(now, base, from, request, out),
+            Repair::ChunkWanted(request) => self.replacement.answer(now, host, from, request, out),
             Repair::Chunk(request, chunk) => self.replacement.receive(from, &request, chunk),
             Repair::EntriesWanted(_) | Repair::Entries(..) => {}
         }
@@ -223,16 +157,16 @@ impl<K: Kv> Repairs<K> {
     /// Takes keys from a backup or a standby. An error is the reason for a refusal.
     pub fn take_offer(
         &mut self,
-        base: &mut Base<K>,
+        host: &mut impl Host,
         offer: &Offer,
         out: &mut Output<Node>,
     ) -> Result<Receipt, String> {
-        let mut receipt = offers::take(base, offer, out)?;
+        let mut receipt = offers::take(host, offer, out)?;
         if offer.supply.is_none() {
             // The store may still end some damage by itself.
             receipt.is_examining |= self.questions.has_work;
         } else {
-            self.questions.totals.restored += base.state.store.take_restored();
+            self.questions.totals.restored += host.store_mut().take_restored();
             self.questions.retries.reset();
         }
         Ok(receipt)
@@ -240,26 +174,25 @@ impl<K: Kv> Repairs<K> {
 
     /// Takes over what the engine has found, and does the next step of the repair. Returns whether
     /// the replica may have more to do at once.
-    pub fn step(
+    pub fn step<H: Host>(
         &mut self,
         now: Mono,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
-        snapshots: &mut Snapshots<K>,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> bool {
         if let Some(peer) = self.questions.sound_copy.peer.take() {
-            self.replacement.begin(now, peer, base.state.point.index);
+            self.replacement.begin(now, peer, host.applied());
         }
         let replaced = self.replacement.successes;
-        let fetch_at = self.replacement.step(now, base, sharding, snapshots, out);
+        let fetch_at = self.replacement.step(now, host, applier, out);
         if self.replacement.successes > replaced {
             // The open question and the answers so far were about the former store.
             self.questions.asked = None;
-            self.questions.begin(base, out);
+            self.questions.begin(host, out);
         }
 
-        let has_work = self.questions.step(now, fetch_at, base, sharding, out);
+        let has_work = self.questions.step(now, fetch_at, host, applier, out);
         if !self.questions.is_reported {
             self.replacement.failures = 0;
         }
@@ -268,8 +201,7 @@ impl<K: Kv> Repairs<K> {
 }
 
 impl Questions {
-    fn take_response<K: Kv>(&mut self, base: &mut Base<K>, from: NodeId, name: u64, response: Response) {
-        let state = &mut base.state;
+    fn take_response(&mut self, host: &mut impl Host, from: NodeId, name: u64, response: Response) {
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
             return;
         };
@@ -283,33 +215,34 @@ impl Questions {
         };
 
         self.totals.fetched_bytes += answer.len() as u64;
-        let has_helped = unless_damaged(state.store.take_repair(&asked.question, &answer)).unwrap_or(true);
+        let has_helped =
+            unless_damaged(host.store_mut().take_repair(&asked.question, &answer)).unwrap_or(true);
         if has_helped {
             self.asked = None;
             self.helper = from;
             self.retries.pause = Duration::ZERO;
             self.in_vain.note_help();
-            self.totals.restored += state.store.take_restored();
+            self.totals.restored += host.store_mut().take_restored();
             // The rest of the damage may wait for the sweep.
-            base.impairment.pauses_upkeep = false;
+            host.impairment_mut().pauses_upkeep = false;
             // The memory of the engine is bounded by the applied entries alone.
-            base.persistence.bytes += answer.len();
+            host.count_unpersisted(answer.len());
         } else {
             asked.responses.insert(from, None);
         }
     }
 
-    fn answer<K: Kv>(&self, state: &State<K>, question: &Bytes) -> Response {
-        let is_sound = !state.store.is_damaged() && !state.is_corrupt();
-        let standing = Standing { applied: state.point.index, is_sound, stuck_at: self.stuck_at };
+    fn answer(&self, host: &impl Host, question: &Bytes) -> Response {
+        let is_sound = !host.store().is_damaged() && !host.is_corrupt();
+        let standing = Standing { applied: host.applied(), is_sound, stuck_at: self.stuck_at };
         // A member that recovers has no boot number and no vote. It counts as silent, so that no
         // other gives up its vote meanwhile.
-        let lacking = if state.boot == 0 { Response::Unreachable } else { Response::Lacking(standing) };
+        let lacking = if host.is_recovering() { Response::Unreachable } else { Response::Lacking(standing) };
         // Corrupt data must not spread.
-        if state.is_corrupt() || (!is_sound && state.has_damage_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {
+        if host.is_corrupt() || (!is_sound && host.has_flaw(DamageFlaw::DamagedMemberHelpsNobody)) {
             return lacking;
         }
-        match state.store.view().answer_repair(question, state.holdings.held().spans()) {
+        match host.store().view().answer_repair(question, host.held_keys().spans()) {
             RepairAnswer::Found(answer) => Response::Found(answer),
             RepairAnswer::Later => Response::Later,
             _ => lacking,
@@ -317,58 +250,58 @@ impl Questions {
     }
 
     /// As [`Repairs::step`]. `fetch_at` is the time at which a replacement needs its next step.
-    fn step<K: Kv>(
+    fn step<H: Host>(
         &mut self,
         now: Mono,
         fetch_at: Option<Mono>,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> bool {
-        if base.state.has_damage_flaw(DamageFlaw::ReadsHideDamage)
-            && base.impairment.stalled.is_none()
-            && !self.is_reported
+        if host.has_flaw(DamageFlaw::ReadsHideDamage) && !host.impairment().is_stalled() && !self.is_reported
         {
             return false;
         }
-        let is_news = expect_engine(base.state.store.review_damage());
-        let impairment = &base.impairment;
+        let is_news = expect_engine(host.store_mut().review_damage());
+        let impairment = host.impairment();
         let is_impaired =
             impairment.stalled.is_some() || impairment.pauses_upkeep || impairment.pauses_watches;
-        if !is_news && !is_impaired && !self.is_reported && !base.state.store.is_damaged() {
+        if !is_news && !is_impaired && !self.is_reported && !host.store().is_damaged() {
             return false;
         }
 
         if is_news {
-            self.begin(base, out);
+            self.begin(host, out);
         }
-        drop_copies_with_gaps(base, sharding, is_news);
+        applier.drop_incomplete_keys(host, is_news);
 
         // A tick that is due has been used up.
         self.tick_at = self.tick_at.filter(|at| now < *at);
-        let next_step_at = self.advance(now, base, sharding, out);
+        let next_step_at = self.advance(now, host, applier, out);
         let wake_at = next_step_at.into_iter().chain(fetch_at).min();
-        record_lost_keys(base, out);
+        record_lost_keys(host, out);
 
-        let damage = base.state.store.damage();
+        let damage = host.store().damage();
         // A hold does not keep the history that the repair has given up.
-        base.state.compacting |= damage.has_compacted_gap && base.state.store.is_sweep_due();
-        base.impairment.has_holes = damage.has_gaps || damage.has_bad_blocks;
+        if damage.has_compacted_gap && host.store().is_sweep_due() {
+            host.request_sweep();
+        }
+        host.impairment_mut().has_holes = damage.has_gaps || damage.has_bad_blocks;
 
-        let is_damaged = !damage.is_none() || base.impairment.stalled.is_some();
+        let is_damaged = !damage.is_none() || host.impairment().is_stalled();
         let has_ended = self.is_reported && !is_damaged;
-        if has_ended && base.state.point.configuration.members().count() == 1 {
-            base.persist(out);
+        if has_ended && host.point().configuration.members().count() == 1 {
+            host.persist(out);
             out.done(Done::DamageEndedAlone);
-        } else if has_ended || base.persistence.is_due(&base.state.config) {
-            base.begin_persist(out);
+        } else if has_ended || host.is_persist_due() {
+            host.begin_persist(out);
         }
         if !is_damaged {
-            self.end(base);
+            self.end(host);
         }
 
         self.tell_node(now, is_damaged, wake_at, out);
-        self.has_work || base.may_sweep() || (is_impaired && base.may_catch_up())
+        self.has_work || host.may_sweep() || (is_impaired && host.may_catch_up())
     }
 
     /// Tells the node of a change of the damage, and asks for a tick unless an earlier one is due.
@@ -382,23 +315,23 @@ impl Questions {
     }
 
     /// Follows the news of damage.
-    fn begin<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
-        base.impairment.tolerance = Tolerance::Strict;
-        base.impairment.is_lost = false;
+    fn begin(&mut self, host: &mut impl Host, out: &mut Output<Node>) {
+        host.impairment_mut().tolerance = Tolerance::Strict;
+        host.impairment_mut().is_lost = false;
         self.retries.at = None;
         self.in_vain = InVain::default();
         self.sound_copy.forget_proof();
         // The record of the damage has to survive a crash.
-        if base.state.store.is_damaged() {
-            base.begin_persist(out);
+        if host.store().is_damaged() {
+            host.begin_persist(out);
         }
     }
 
     /// Forgets all about damage that is over.
-    fn end<K: Kv>(&mut self, base: &mut Base<K>) {
-        base.impairment.tolerance = Tolerance::Strict;
-        base.impairment.is_lost = false;
-        base.impairment.members = None;
+    fn end(&mut self, host: &mut impl Host) {
+        host.impairment_mut().tolerance = Tolerance::Strict;
+        host.impairment_mut().is_lost = false;
+        host.impairment_mut().members = None;
         *self = Questions {
             totals: self.totals,
             stuck_at: self.stuck_at,
@@ -408,25 +341,25 @@ impl Questions {
     }
 
     /// Makes the store ask its postponed questions again.
-    fn begin_round<K: Kv>(&mut self, base: &mut Base<K>) {
+    fn begin_round(&mut self, host: &mut impl Host) {
         // With shards, the keys that this member needs may have changed.
-        let has_peers = peers(base).next().is_some();
-        base.state.store.retry_repairs(has_peers);
+        let has_peers = peers(host).next().is_some();
+        host.store_mut().retry_repairs(has_peers);
         self.retries.at = None;
         self.in_vain.begin_round();
         self.sound_copy.may_recover_at = None;
     }
 
     /// Returns the time of the next step, unless a message or an idle moment brings it.
-    fn advance<K: Kv>(
+    fn advance<H: Host>(
         &mut self,
         now: Mono,
-        base: &mut Base<K>,
-        sharding: &mut Sharding,
+        host: &mut H,
+        applier: &mut impl Applier<H>,
         out: &mut Output<Node>,
     ) -> Option<Mono> {
         self.has_work = false;
-        if base.state.store.is_damaged() && base.state.store.damage().has_bad_blocks {
+        if host.store().is_damaged() && host.store().damage().has_bad_blocks {
             return Some(now + POLL);
         }
         if let Some(asked) = &self.asked
@@ -436,10 +369,9 @@ impl Questions {
         }
 
         if self.retries.at.is_some_and(|at| at <= now) {
-            self.begin_round(base);
+            self.begin_round(host);
         }
-        let State { store, holdings, .. } = &mut base.state;
-        match unless_damaged(store.repair_step(holdings.held().spans())) {
+        match unless_damaged(host.repair_step()) {
             Ok(RepairStep::Ask(question)) => {
                 if self.asked.as_ref().is_none_or(|asked| asked.question != question) {
                     self.asked = Some(Asked {
@@ -449,15 +381,15 @@ impl Questions {
                         waits_until: now,
                         responses: Responses::new(),
                     });
-                    resume(base, sharding, Tolerance::Strict, out);
+                    resume(host, applier, Tolerance::Strict, out);
                 }
-                self.ask_next(now, base, out)
+                self.ask_next(now, host, out)
             }
-            Ok(RepairStep::Idle) if !store.is_damaged() => {
-                resume(base, sharding, Tolerance::Strict, out);
-                base.impairment.stalled.as_ref().map(|_| now + POLL)
+            Ok(RepairStep::Idle) if !host.store().is_damaged() => {
+                resume(host, applier, Tolerance::Strict, out);
+                host.impairment().stalled.as_ref().map(|_| now + POLL)
             }
-            Ok(RepairStep::Idle) => Some(self.go_on_without(now, base, sharding, out)),
+            Ok(RepairStep::Idle) => Some(self.go_on_without(now, host, applier, out)),
             Ok(_) | Err(_) => {
                 self.asked = None;
                 self.has_work = true;
@@ -468,13 +400,13 @@ impl Questions {
 
     /// Sends the open question to the next member, or postpones it if none is left. Returns the
     /// time until which a response is awaited.
-    fn ask_next<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, out: &mut Output<Node>) -> Option<Mono> {
+    fn ask_next(&mut self, now: Mono, host: &mut impl Host, out: &mut Output<Node>) -> Option<Mono> {
         let asked = self.asked.as_mut()?;
         if let Some(silent) = asked.awaited.take() {
             asked.responses.insert(silent, None);
         }
 
-        let untried = peers(base).filter(|peer| !asked.responses.contains_key(peer));
+        let untried = peers(host).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
             asked.awaited = Some(to);
             asked.waits_until = now + ANSWER_TIME + self.retries.pause;
@@ -492,14 +424,14 @@ impl Questions {
         }
 
         let asked = self.asked.take()?;
-        self.postpone(now, base, &asked);
+        self.postpone(now, host, &asked);
         self.has_work = true;
         None
     }
 
     /// Lets the store go on to its other damage, after all members have been `asked` in vain.
-    fn postpone<K: Kv>(&mut self, now: Mono, base: &mut Base<K>, asked: &Asked) {
-        let store = &mut base.state.store;
+    fn postpone(&mut self, now: Mono, host: &mut impl Host, asked: &Asked) {
+        let store = host.store_mut();
         self.in_vain.note(&asked.responses);
         let mut may_give_up = false;
         if store.asks_for_held_history() {
@@ -518,53 +450,45 @@ impl Questions {
     }
 }
 
-/// Gives up the unfinished copies of shards while the store has gaps. Only keys that are complete
-/// up to the store's revision can be asked for.
-fn drop_copies_with_gaps<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, is_news: bool) {
-    let State { store, holdings, map, .. } = &mut base.state;
-    let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
-    if map.is_divided() && may_copy && store.damage().has_gaps {
-        holdings.drop_partial(store, &SpanSet::all());
-        sharding.copies.abandon(&Span::ALL);
-        expect_engine(store.flush());
-    }
-}
-
 /// Tries all work again that has met damage. `tolerance` is for the first entry that waits.
-fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, tolerance: Tolerance, out: &mut Output<Node>) {
-    base.impairment.pauses_upkeep = false;
-    base.impairment.pauses_watches = false;
-    let Some(mut first) = base.impairment.stalled.take() else { return };
-    first.retain(|entry| entry.index > base.state.point.index);
+fn resume<H: Host>(
+    host: &mut H,
+    applier: &mut impl Applier<H>,
+    tolerance: Tolerance,
+    out: &mut Output<Node>,
+) {
+    host.impairment_mut().pauses_upkeep = false;
+    host.impairment_mut().pauses_watches = false;
+    let Some(mut first) = host.impairment_mut().stalled.take() else { return };
+    first.retain(|entry| entry.index > host.applied());
     let rest = first.split_off(first.len().min(1));
-    record_lost_keys(base, out);
-    let entry = base.state.point.index.next();
-    let is_first_time = base.state.first_outcome(entry) == FirstOutcome::None;
-    let given_up = base.impairment.given_up;
-    base.state.store.set_tolerance(tolerance);
-    apply(base, sharding, base.state.boot, first, out);
-    base.state.store.set_tolerance(Tolerance::Strict);
+    record_lost_keys(host, out);
+    let entry = host.applied().next();
+    let is_first_time = host.first_outcome(entry) == FirstOutcome::None;
+    let given_up = host.impairment().given_up;
+    host.store_mut().set_tolerance(tolerance);
+    applier.apply(host, first, out);
+    host.store_mut().set_tolerance(Tolerance::Strict);
 
-    let applied = base.state.point.index;
+    let applied = host.applied();
     assert!(applied <= entry, "expected {tolerance:?} to count only for {entry}, found {applied} applied");
 
     let is_refused = tolerance == Tolerance::Refusing && applied == entry;
-    if is_first_time && (is_refused || base.impairment.given_up > given_up) {
+    if is_first_time && (is_refused || host.impairment().given_up > given_up) {
         // The replies leave after this job. A replay could not find this outcome in the log.
-        base.persist(out);
+        host.persist(out);
     }
 
-    apply(base, sharding, base.state.boot, rest, out);
+    applier.apply(host, rest, out);
 }
 
 /// Notes with which lost keys the last copy applies its next entries. A change of them is durable
 /// first, so that a replay finds the store as these entries have found it.
-fn record_lost_keys<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
-    let state = &base.state;
-    let lost_keys = if is_last_copy(base) { state.lost_keys() } else { None };
-    let lost_keys = state.outcomes.lost_keys_to_record(lost_keys, state.point.index);
-    if lost_keys != state.outcomes.lost_keys() {
-        base.persist(out);
-        base.state.outcomes.set_lost_keys(lost_keys);
+fn record_lost_keys(host: &mut impl Host, out: &mut Output<Node>) {
+    let lost_keys = if host.is_last_copy() { lost_keys_of(host.store()) } else { None };
+    let lost_keys = host.outcomes().lost_keys_to_record(lost_keys, host.applied());
+    if lost_keys != host.outcomes().lost_keys() {
+        host.persist(out);
+        host.outcomes_mut().set_lost_keys(lost_keys);
     }
 }

@@ -1,0 +1,63 @@
+//! The work on this member's own disk: it makes held keys durable, and clears dropped ones.
+
+use synod_machine::Output;
+use synod_storage::kv::Kv;
+use synod_storage::mvcc::Sweep;
+
+use crate::node::Node;
+use crate::replica::base::Base;
+use crate::replica::state::State;
+use crate::shard_map::Shard;
+
+/// In a divided keyspace, a persist is due after the log's bound divided by this, at the latest.
+const LOG_BYTES_DIVISOR: usize = 16;
+
+/// Begins to persist if the leader of a divided keyspace waits for that: after a plan, after a
+/// copy, and before the log is full.
+pub(super) fn persist_holdings<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
+    base.note_persisted(out);
+    let State { config, map, holdings, .. } = &base.state;
+    let persisted = &holdings.persisted;
+    let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
+    // The truncation point may pass a new copy before the leader has counted it.
+    let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
+    let is_due = persisted.index < map.planned
+        || (persisted.index < map.truncation && map.shards.iter().any(is_awaited))
+        || persisted.held != *holdings.held()
+        || base.persistence.entries >= config.persist_entries
+        || base.persistence.bytes > bytes_max;
+    if is_due && !base.persistence.is_under_way() {
+        base.begin_persist(out);
+    }
+}
+
+pub(super) fn may_take_census<K: Kv>(base: &Base<K>) -> bool {
+    base.state.store.has_census() && base.impairment.allows_upkeep()
+}
+
+/// Whether [`clear`] has something to do now. A removed member leaves its keys on the disk:
+/// whether they are needed any more is the operator's decision.
+pub(super) fn may_clear<K: Kv>(base: &Base<K>) -> bool {
+    let State { holdings, cluster, config, .. } = &base.state;
+    let is_impaired = base.impairment.has_holes() || !base.impairment.allows_upkeep();
+    holdings.is_clearing()
+        && !is_impaired
+        && !base.persistence.is_under_way()
+        && !cluster.is_former(config.me)
+}
+
+/// Removes some keys of dropped shards. Like the sweep, it waits for the engine now and then.
+pub(super) fn clear<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) -> Sweep {
+    assert!(!base.impairment.has_holes(), "expected to clear a store without holes, found some");
+
+    let State { store, config, holdings, .. } = &mut base.state;
+    let revision = store.revision();
+    let sweep = base.impairment.upkeep(holdings.clear_step(store, config.compact_step_changes));
+    let found = store.revision();
+    assert!(found == revision, "expected clearing to keep the revision {revision}, found {found}");
+    base.persistence.add_sweep_step(config.compact_step_changes);
+    if base.persistence.is_due_after_sweep(config) {
+        base.begin_persist(out);
+    }
+    sweep.unwrap_or(Sweep::Unfinished)
+}
