@@ -8,6 +8,7 @@ mod boundaries;
 mod circles;
 mod deprecations;
 mod destruction;
+mod division;
 mod drivers;
 mod durability;
 mod figures;
@@ -92,6 +93,12 @@ fn mechanisms_open_with_their_essay() {
 #[test]
 fn crates_keep_to_their_boundaries() {
     apply(&[boundaries::forbidden_dependencies, boundaries::missing_no_std, boundaries::missing_lints]);
+}
+
+#[test]
+fn few_files_of_the_replica_ask_whether_the_keyspace_is_divided() {
+    apply(&[division::stray_questions]);
+    judge(division::stale_askers(source::repository()));
 }
 
 #[test]
