@@ -26,7 +26,7 @@ pub(crate) enum Repair {
     Entries(MissingEntries, Bytes),
     /// From a node to its own replica: the members as of the commit index.
     Members(Configuration),
-    /// This one and the next replace a damaged store (`replica/replacement.rs`).
+    /// This one and the next replace a damaged store (`replica/damage/replacement.rs`).
     ChunkWanted(ChunkRequest),
     /// `None` if the sender cannot give it.
     Chunk(ChunkRequest, Option<StoreChunk>),

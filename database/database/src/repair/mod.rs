@@ -1,6 +1,6 @@
 //! What members and `synod repair` exchange about damaged data.
 //!
-//! The replica decides about the repair of its store (`replica/repairs.rs`), and the node about
+//! The replica decides about the repair of its store (`replica/damage/repairs.rs`), and the node about
 //! that of its log (`node/group/log_repair.rs`).
 
 pub(crate) mod message;
