@@ -90,6 +90,8 @@ pub enum MaintenanceFlaw {
     FullLeaderHandsOver,
     /// A member hashes its keys although it has compacted since the comparison began.
     HashIgnoresCompaction,
+    /// Only a report of its writer can end the hold of a backup on history.
+    HoldEndsOnlyWithReport,
 }
 
 /// A known bug of a replica whose store is damaged. Tests switch one on and require the simulator

@@ -69,6 +69,10 @@ impl Facts {
         self.cluster.alarms.contains(&Alarm { member, kind })
     }
 
+    pub(super) fn has_any_alarm(&self) -> bool {
+        !self.cluster.alarms.is_empty()
+    }
+
     pub(super) fn is_alone(&self) -> bool {
         match &self.list {
             Some(list) => list.members.keys().all(|id| *id == self.me),

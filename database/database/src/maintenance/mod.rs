@@ -1,5 +1,5 @@
-//! A member's own decisions about alarms, comparisons of replicas, the votes of founders, and the
-//! format of its store.
+//! A member's own decisions about alarms, comparisons of replicas, the votes of founders, the
+//! format of its store, and its history.
 //!
 //! # Problem
 //! Some changes have no client. A member must notice that its store is full or has room again,
@@ -12,6 +12,9 @@
 //! which are ordinary commands for the node. It looks at the state, not at events, and repeats a
 //! command until the state shows its effect. Before a client's change goes to the node, the driver
 //! asks for a [`Verdict`].
+//!
+//! The times of revisions, and the history that waits for backups and standbys, need a wall clock
+//! and a view of the store. They have a machine of their own, in the module `history`.
 //!
 //! # Rules
 //! - A member raises its `NoSpace` alarm when its store has reached the quota or has no room for a
@@ -30,6 +33,8 @@
 
 mod comparisons;
 mod facts;
+#[doc(hidden)]
+pub mod history;
 mod room;
 
 use std::collections::BTreeMap;

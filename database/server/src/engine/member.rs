@@ -32,7 +32,7 @@ use super::state::members::Members;
 use super::state::moving::Moving;
 use super::state::shards::Shards;
 use super::tasks::admission::{self, Admission};
-use super::tasks::{leader_log, maintenance, members, moving, recovery, store_format, times};
+use super::tasks::{history, leader_log, maintenance, members, moving, recovery, store_format};
 use super::threads::apply::{Applier, Reporter};
 use super::threads::core::Core;
 use super::threads::disk::Disk;
@@ -259,8 +259,8 @@ impl Member {
         member
             .start_monitor("synod-scrub", move |shared, ended| scrub::run(shared, &data_dir, rate, ended))?;
         member.start_tasks(directory_id, tls, convert_after, runtime);
-        let times = times::run(member.handle(), options.revision_times, is_founding && !is_recovering);
-        member.spawn_task("recording times", times, runtime);
+        let keeping = history::run(member.handle(), options.revision_times, is_founding && !is_recovering);
+        member.spawn_task("keeping history", keeping, runtime);
         if opened.may_be_behind && !is_recovering {
             tracing::info!("{}", freshness::BEHIND);
         }

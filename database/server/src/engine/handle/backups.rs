@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use synod_database::backup::{Frame, Record, RecordChange, Wanted};
 use synod_database::change::Change;
+use synod_database::maintenance::history::retain_expected;
 use synod_database::node::Command;
 use synod_database::times::{self, Mark, Setback};
 use synod_datadir::StoreView;
@@ -14,7 +15,7 @@ use synod_storage::mvcc::StoreError;
 
 use super::MemberHandle;
 use super::pages::Pages;
-use crate::engine::state::backups::{retain_expected, unix_millis};
+use crate::engine::state::backups::unix_millis;
 use crate::member_api::{BackupApi, Consistency, RequestError};
 use crate::proto::backup::{self as pb, TimeRequest, TimeResponse};
 

@@ -28,7 +28,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use synod_api::summary::BACKUP_AGE_MAX;
 use synod_database::auth::auth_version_of;
 use synod_database::backup::Record;
 use synod_database::node::Job;
@@ -74,8 +73,6 @@ const LIGHT_LOAD_CLIENTS_MAX: usize = 4;
 /// Up to this many waiting clients, waking the threads of core and apply costs about as much as a
 /// batch's work. With more, batches are large, and further cores raise the rate.
 const INLINE_CLIENTS_MAX: usize = 128;
-/// While an alarm is raised, compacted history waits for a backup of at most this age.
-const BACKUP_AGE_WITH_ALARM_MAX: Duration = Duration::from_secs(BACKUP_AGE_MAX.as_secs() / 12);
 
 /// The queues of the threads, the waiting clients, and the state that is published for readers.
 pub struct Shared {
@@ -297,7 +294,7 @@ impl Shared {
         let view = self.view()?;
         let records = Record::all(&*view)?;
         let store = (view.revision(), auth_version_of(&*view)?);
-        Ok(self.backups.review(records, store, unix_millis()))
+        Ok(self.backups.ages().review(records, store, unix_millis()))
     }
 
     /// The last reports of the backups' writers, each with the time since it came.
@@ -306,11 +303,10 @@ impl Shared {
         states.map(|states| self.writers.review(states, Instant::now())).unwrap_or_default()
     }
 
-    /// Whether compacted history may wait for a backup. It counts towards the quota, so a backup
-    /// that is stuck must not keep it.
+    /// Whether compacted history may wait for a backup whose writer reports this record.
     pub fn may_hold_history(&self, record: &Record) -> bool {
-        let limit = if self.alarms.is_any_raised() { BACKUP_AGE_WITH_ALARM_MAX } else { BACKUP_AGE_MAX };
-        self.backups.lag(record, (self.store.revision(), record.users), unix_millis()) <= limit
+        let facts = self.alarms.facts();
+        self.backups.ages().may_hold_history(record, &facts, self.store.revision(), unix_millis())
     }
 
     /// See [`PublishedStore::held_view`].

@@ -2,12 +2,11 @@
 
 pub mod admission;
 pub mod compactor;
-mod holds;
+pub mod history;
 pub mod leader_log;
 pub mod maintenance;
 pub mod members;
 pub mod moving;
 pub mod recovery;
 pub mod store_format;
-pub mod times;
 pub mod votes;
