@@ -28,6 +28,8 @@ const GROUPS: &[(&str, &str)] = &[
     ("store.", "store"),
     ("shards.", "shards"),
     ("move.", "move"),
+    ("times.", "times"),
+    ("backup.", "backup"),
     ("watch.", "watches"),
     ("lease.", "leases"),
     ("note.lease ", "leases"),

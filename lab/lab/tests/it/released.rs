@@ -22,7 +22,8 @@ fn the_released_types_make_the_same_runs() {
     let mut with_shards = 0;
     for seed in 0..12 {
         let released = synod_sim::run(plan(seed), |plan| DatabaseEntry::database(plan, None));
-        let successor = synod_sim::run(plan(seed), |plan| DatabaseMechanism::database(plan, None));
+        let successor =
+            synod_sim::run(plan(seed), |plan| DatabaseMechanism::database(plan, None).without_history());
         let (released, successor) = (released.expect("it is drawn"), successor.expect("it is drawn"));
         assert!(released.found.is_none(), "seed {seed}: {:?}", released.found);
         assert_eq!(course(&released), course(&successor), "seed {seed}");

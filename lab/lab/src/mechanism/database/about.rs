@@ -104,6 +104,8 @@ pub(super) static ABOUT: About = About {
         "quota.alarms raised",
         "quota.alarms lowered",
         "comparison.hashes reported",
+        "times.marks recorded",
+        "backup.holds ended",
         "damage.values",
         "damage.blocks",
         "damage.replays on a damaged copy, to the end",

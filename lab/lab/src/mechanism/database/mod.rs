@@ -89,11 +89,19 @@
 //! - when keys are deleted and compacted, the alarm is lowered and puts succeed again;
 //! - a full store does not change the leader, and a sound replica never gets the alarm CORRUPT.
 //!
+//! # Times and backups
+//! In some worlds the leaders record the times of revisions, by wall clocks that differ. Most of
+//! these have a backup, whose writer saves, falls silent and returns until the faults are over:
+//! - the marks of a store never go back, and all replicas have the same;
+//! - while the backup's hold stands, each member of a whole keyspace has the changes that it lacks;
+//! - the hold ends when the backup is too old and no sooner, and that history is then removed.
+//!
 //! # What is left out
 //! Runs have no loss of data without a peer as a witness, since such a loss cannot be noticed. The
 //! expiry of tokens and the permissions of watches are the work of the server alone. One hash
 //! stands in for the checksums of the engine on disk. A divided cluster is forced only where that
-//! loses no committed entry, and no shard is given up.
+//! loses no committed entry, and no shard is given up. A backup stores nothing, and no wall clock
+//! is set while its member runs.
 
 mod about;
 mod administration;

@@ -28,6 +28,9 @@ pub const NO_GROWTH: &str = "a full store takes no puts";
 pub const ROOM_RETURNS: &str = "the alarm ends when there is room";
 pub const FULL_LEADER: &str = "a sound leader does not hand over";
 pub const SOUND_REPLICAS: &str = "a sound replica is never called corrupt";
+pub const MARKS: &str = "the times of revisions do not go back";
+pub const HELD_HISTORY: &str = "held history stays readable";
+pub const HOLD_ENDS: &str = "a silent backup loses its hold";
 pub const LOG_INTEGRITY: &str = "log integrity";
 pub const WIRE: &str = "messages survive the wire";
 pub const LIMITS: &str = "writes and messages fit their limits";
@@ -104,6 +107,15 @@ pub const PROPERTIES: &[Property] = properties![
     new(FULL_LEADER, "the maintenance of a member"),
     /// No comparison of equal replicas raises the alarm CORRUPT.
     new(SOUND_REPLICAS, "the maintenance of a member"),
+    /// The marks of a store ascend in revision and in time, whatever the leaders' clocks show, and
+    /// all replicas have the same.
+    new(MARKS, "the maintenance of a member"),
+    /// While a backup's hold stands, every member of a whole keyspace has the changes that the
+    /// backup lacks, also compacted ones.
+    new(HELD_HISTORY, "continuous backups"),
+    /// The leader ends the hold when the backup is too old, and no sooner. The members then remove
+    /// the history.
+    new(HOLD_ENDS, "continuous backups"),
     /// Log records read back as they were written, or the log is refused.
     new(LOG_INTEGRITY, "the format of the write-ahead log"),
     /// Messages read back as they were sent.

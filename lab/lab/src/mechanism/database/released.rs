@@ -46,7 +46,7 @@ struct Successors<'v, 'a>(&'v ClusterView<'a, Database>);
 
 impl DatabaseEntry {
     pub fn database(plan: &Plan, bug: Option<&Planted>) -> Database {
-        Database(DatabaseMechanism::database(plan, bug))
+        Database(DatabaseMechanism::database(plan, bug).without_history())
     }
 }
 
@@ -73,13 +73,13 @@ impl Mechanism for DatabaseEntry {
     }
 
     fn subject(&self, plan: &Plan, settings: &Settings) -> Database {
-        Database(DatabaseMechanism.subject(plan, settings))
+        Database(DatabaseMechanism.subject(plan, settings).without_history())
     }
 }
 
 impl Database {
     pub fn new(plan: &Plan, config: RunConfig) -> Self {
-        Database(DatabaseSubject::new(plan, config))
+        Database(DatabaseSubject::new(plan, config).without_history())
     }
 
     pub fn client_history(&mut self) -> &mut ClientHistory {

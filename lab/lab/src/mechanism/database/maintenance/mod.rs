@@ -2,12 +2,14 @@
 //! server's task does, and checks its decisions.
 //!
 //! - [`room`]: the quotas of a world, and the operator who makes room after the faults;
-//! - [`history`]: the size of keys and history, by a model that shares no code with the store.
+//! - [`history`]: the size of keys and history, by a model that shares no code with the store;
+//! - [`keepers`]: the times of revisions and a backup's hold, in the worlds that have them.
 //!
 //! A member runs its maintenance only in a world that has work for it: quotas, comparisons, or more
 //! founders than votes. No replica of a simulated world is corrupt.
 
 mod history;
+pub mod keepers;
 pub mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +33,7 @@ use super::properties::{FULL_LEADER, SOUND_REPLICAS};
 use super::run_config::RunConfig;
 use super::scenario::Scenario;
 use super::workload::LANE;
+use keepers::Keepers;
 use room::{Room, Sample};
 
 /// One in this many worlds compares its replicas.
@@ -43,6 +46,8 @@ pub struct Maintainers {
     /// `None` in a world without work for it.
     config: Option<MaintenanceConfig>,
     room: Option<Room>,
+    /// `None` in a world that records no times.
+    pub keepers: Option<Keepers>,
     members: BTreeMap<NodeId, Maintainer>,
     /// The members whose maintenance must be stepped now.
     due: BTreeSet<NodeId>,
@@ -90,6 +95,7 @@ impl Maintainers {
             flaw: None,
             config: has_work.then_some(config),
             room,
+            keepers: Keepers::of(plan),
             members: BTreeMap::new(),
             due: BTreeSet::new(),
             requests: BTreeMap::new(),
@@ -131,6 +137,9 @@ impl Maintainers {
 
     /// A node's process has ended.
     pub fn crashed(&mut self, node: NodeId) {
+        if let Some(keepers) = &mut self.keepers {
+            keepers.crashed(node);
+        }
         let was_raising = self.members.remove(&node).is_some_and(|member| member.maintenance.is_raising());
         if let Some(room) = self.room.as_mut().filter(|_| was_raising) {
             room.interrupted.insert(node);
@@ -146,12 +155,16 @@ impl Maintainers {
         oracle: &Oracle,
     ) -> Result<(), Violation> {
         let node = step.node;
+        if let Some((keepers, replica)) = self.keepers.as_mut().zip(view.replica(node)) {
+            keepers.stepped(replica, oracle)?;
+        }
         let (Some(config), Some(group), Some(replica)) = (&self.config, view.node(node), view.replica(node))
         else {
             return Ok(());
         };
         let member = self.members.entry(node).or_insert_with(|| {
-            let (facts, sample) = (Facts::of(replica), Sample::of(replica));
+            let facts = Facts::of(replica);
+            let sample = Sample::of(replica, self.keepers.as_ref().is_some_and(Keepers::has_backup));
             let maintenance = Maintenance::new(config.clone(), step.time, &facts, sample.usage);
             self.due.insert(node);
             Maintainer { maintenance, facts, leader: None, sample, job: None }
@@ -199,6 +212,9 @@ impl Maintainers {
 
     /// Takes a reply if it is for a member's maintenance.
     pub fn takes_reply(&mut self, id: RequestId, reply: &Reply, now: Mono) -> bool {
+        if self.keepers.as_mut().is_some_and(|keepers| keepers.takes_reply(id, reply)) {
+            return true;
+        }
         let Some((node, purpose)) = self.requests.remove(&id) else { return false };
         let (Some(purpose), Some(member)) = (purpose, self.members.get_mut(&node)) else { return true };
         let has_succeeded = !matches!(reply, Reply::Refused(_) | Reply::Denied(_) | Reply::ShardError(_));
@@ -221,6 +237,11 @@ impl Maintainers {
             |replica: &Replica<MemoryKv>| replica.point().configuration.voters.len() > VOTERS_MAX;
         self.config.as_ref().is_some_and(|config| !config.founders.is_empty())
             && survivors.iter().filter_map(|node| view.replica(*node)).any(has_too_many)
+    }
+
+    /// Whether a backup whose writer is gone has yet to lose its hold.
+    pub fn awaits_release(&self, view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> bool {
+        self.keepers.as_ref().is_some_and(|keepers| keepers.awaits_release(view, survivors, oracle))
     }
 
     /// Runs the jobs, and notes the members whose deadlines have passed.

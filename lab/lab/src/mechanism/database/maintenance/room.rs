@@ -76,6 +76,8 @@ pub struct Sample {
     /// The members with the alarm `NoSpace`.
     full: Vec<NodeId>,
     is_divided: bool,
+    /// Whether the world has a backup.
+    has_backup: bool,
     /// The keys of which the store has exactly the history since `swept`. `None` while it removes
     /// or copies some, or counts them anew.
     exact: Option<SpanSet>,
@@ -101,8 +103,8 @@ pub fn has_quotas(plan: &Plan) -> bool {
 }
 
 impl Sample {
-    pub fn of(replica: &Replica<MemoryKv>) -> Sample {
-        let mut sample = Sample { node: replica.node(), ..Sample::default() };
+    pub fn of(replica: &Replica<MemoryKv>, has_backup: bool) -> Sample {
+        let mut sample = Sample { node: replica.node(), has_backup, ..Sample::default() };
         sample.follow(replica);
         sample
     }
@@ -118,8 +120,8 @@ impl Sample {
         let alarms = replica.cluster().alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace);
         self.full = alarms.map(|alarm| alarm.member).collect();
         (self.is_divided, self.swept) = (replica.is_divided(), replica.compacted());
-        if self.is_divided {
-            // Watches and copies of other members hold the sweep back. No copy has an empty span.
+        if self.may_hold_sweep() {
+            // No copy has an empty span.
             let nothing = Span { end: Some(Bytes::new()), ..Span::ALL };
             self.swept = replica.view().oldest_revision(&nothing).expect(IN_MEMORY);
         }
@@ -130,6 +132,11 @@ impl Sample {
         self.has_gaps = replica.is_damaged() && replica.damage().damage.has_gaps;
         self.has_lost_history = self.has_gaps && replica.damage().damage.history > 0;
         self.is_stalled = replica.is_damaged() && replica.damage().stalled_at.is_some();
+    }
+
+    /// A backup holds the sweep back, and so do the watches and copies of other members.
+    fn may_hold_sweep(&self) -> bool {
+        self.is_divided || self.has_backup
     }
 }
 
@@ -203,8 +210,8 @@ impl Room {
     pub fn check_full(&mut self, sample: &Sample, cost: u64, oracle: &Oracle) -> Result<(), Violation> {
         let Some(truth) = oracle.view(sample.applied) else { return Ok(()) };
         self.history.follow(oracle);
-        // With shards, a hold may stop the sweep one revision early.
-        let swept = sample.swept - Revision::from(sample.is_divided);
+        // A hold may stop the sweep one revision early.
+        let swept = sample.swept - Revision::from(sample.may_hold_sweep());
         // A compacted version whose successor is lost stays until the repair removes it.
         let swept = if sample.has_lost_history { 0 } else { swept };
         let size = match &sample.exact {

@@ -15,6 +15,7 @@
 //! In a long run, it [forgets](Oracle::forget) old changes. Answers about these are then not
 //! checked any more.
 
+mod backup;
 mod divided;
 mod map;
 
@@ -38,6 +39,7 @@ use super::administration::Administration;
 use super::model;
 use super::permissions::{PermissionHistory, Permissions};
 use super::properties::{AUTHORIZATION, DENSE_REVISIONS, NO_EFFECT, NO_LOST_WRITE};
+use backup::BackupModel;
 use map::MapKeeper;
 
 /// Deletions of at least this many keys are carried out in steps. The number is small, so that this
@@ -62,6 +64,8 @@ pub struct Oracle {
     permissions: PermissionHistory,
     /// Alarms and changes of members.
     pub administration: Administration,
+    /// The backup, in a world that has one.
+    pub backup: BackupModel,
     /// The revision of the users and roles at each login.
     logins: BTreeMap<RequestId, u64>,
     history: StoreHistory,
@@ -128,6 +132,7 @@ impl Default for Oracle {
             declined: BTreeSet::new(),
             permissions: PermissionHistory::default(),
             administration: Administration::default(),
+            backup: BackupModel::default(),
             logins: BTreeMap::new(),
             history: StoreHistory::new(Vec::new()),
             events: Vec::new(),
@@ -424,6 +429,7 @@ impl Oracle {
                 return reply;
             }
             Proposed::Cluster(_, change) => self.administration.change_alarms(self.applied, change),
+            Proposed::Backup(change) => self.backup.change(self.applied, self.store.compacted(), change),
             Proposed::Shards(_, ShardChange::Plan(_)) => {
                 if self.shard_map().is_none_or(|map| map.planned.0 != self.applied) {
                     return Reply::ShardError(ShardError::MapChanged);

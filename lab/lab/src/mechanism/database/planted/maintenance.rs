@@ -5,9 +5,9 @@ use synod_sim::{Delay, Plan};
 
 use super::Planted;
 use super::focus::{ms, quiet, replicated};
-use crate::mechanism::database::maintenance::{compares, room};
+use crate::mechanism::database::maintenance::{compares, keepers, room};
 use crate::mechanism::database::properties::{
-    FULL_LEADER, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
+    FULL_LEADER, HOLD_ENDS, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
 };
 
 /// The parts that most of these bugs share: a world with quotas, whose clients mostly put.
@@ -66,6 +66,20 @@ pub const BUGS: &[(MaintenanceFlaw, Planted)] = &[
             breaks: &[SOUND_REPLICAS],
             plan: |plan| world_that(compares, plan),
             setting: |setting| (setting.load.think, setting.load.mix.compact) = (ms(40), 10),
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::HoldEndsOnlyWithReport,
+        Planted {
+            name: "silent-backup-keeps-its-hold",
+            sentence: "Only a report of its writer ends the hold of a backup, so a writer that is gone fills the store.",
+            breaks: &[HOLD_ENDS],
+            plan: |plan| world_that(keepers::has_backup, plan),
+            setting: |setting| {
+                setting.load.think = ms(40);
+                setting.load.mix.compact = 10;
+            },
             ..USUAL
         },
     ),

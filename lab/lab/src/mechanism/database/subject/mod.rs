@@ -36,7 +36,7 @@ use super::nodes::Nodes;
 use super::operator::Operator;
 use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
 use super::progress::ProgressJudge;
-use super::properties::{LAST_COPY, TRUTH};
+use super::properties::{HOLD_ENDS, LAST_COPY, TRUTH};
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
@@ -196,14 +196,25 @@ impl DatabaseSubject {
         }
     }
 
-    /// Drops the judges of the last copy and of the truth, unless they judge one of `properties`.
-    /// They would notice many planted bugs before the check that is meant to.
+    /// This database without times and backups, for which the released types have no changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_history(mut self) -> Self {
+        self.maintainers.keepers = None;
+        self
+    }
+
+    /// Drops the judges of the last copy, of the truth and of the history, unless they judge one of
+    /// `properties`. They would notice many planted bugs before the check that is meant to.
     pub(super) fn keep_judges_of(&mut self, properties: &[&str]) {
         if !properties.contains(&LAST_COPY) {
             self.last_copy = None;
         }
         if !properties.contains(&TRUTH) {
             self.truth = None;
+        }
+        if !properties.contains(&HOLD_ENDS) {
+            self.maintainers.keepers = None;
         }
     }
 
@@ -310,6 +321,10 @@ impl DatabaseSubject {
                 recovery.obstacle = "the founders have not limited their votes".to_owned();
                 false
             }
+            Ok(()) if self.maintainers.awaits_release(view, &recovery.survivors, &self.oracle) => {
+                recovery.obstacle = "history is still kept for a backup whose writer is gone".to_owned();
+                false
+            }
             Ok(()) => self.judge.as_ref().is_none_or(|judge| !judge.owes_round),
             Err(_)
                 if view.time() + BEFORE_THE_END >= recovery.ends
@@ -362,6 +377,7 @@ impl DatabaseSubject {
         self.maintainers.check()?;
         if is_tick_due {
             self.maintainers.tick(view);
+            self.keep_history(view, clients)?;
             if let Some(Recovery { survivors, .. }) = &self.recovery
                 && let Some((node, command)) =
                     self.maintainers.make_room(survivors, view.time(), &self.oracle)?
@@ -377,6 +393,15 @@ impl DatabaseSubject {
             }
         }
         Ok(())
+    }
+
+    /// Lets the members review their history, and the writer of a backup report.
+    fn keep_history(&mut self, view: &dyn Nodes, clients: &mut Clients<Node>) -> Result<(), Violation> {
+        let Some(keepers) = &mut self.maintainers.keepers else { return Ok(()) };
+        let mut running = view.ids();
+        running.retain(|node| self.driver.is_current(*node));
+        let survivors = self.recovery.as_ref().map(|recovery| recovery.survivors.as_slice());
+        keepers.tick(view, &running, survivors, &self.oracle, clients)
     }
 
     fn replica_config(&self, me: NodeId) -> ReplicaConfig {
@@ -652,6 +677,9 @@ impl Subject for DatabaseSubject {
         counts
             .extend(self.truth.as_ref().map(|truth| ("client.answers of a healthy cluster", truth.replies)));
         counts.extend(self.maintainers.counts.clone());
+        if let Some(keepers) = &self.maintainers.keepers {
+            counts.extend(keepers.counts(&self.oracle));
+        }
         counts.extend(self.driver.counts.clone());
         counts
     }
