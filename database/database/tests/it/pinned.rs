@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_database::MemberMessage;
-use synod_database::auth::{Caller, UserChange};
+use synod_database::auth::{AuthVersion, Caller, UserChange};
+use synod_database::backup::{Record, RecordChange};
 use synod_database::detector::Probe;
+use synod_database::moving::Hold;
 use synod_database::shard_map::{Settlement, ShardChange};
+use synod_database::times::Mark;
 use synod_machine::RequestId;
 use synod_storage::mvcc::Operation;
 
@@ -46,7 +49,7 @@ pub fn writes() -> [(Write, Bytes); 2] {
     ]
 }
 
-pub fn envelopes() -> [(Envelope, Bytes); 14] {
+pub fn envelopes() -> [(Envelope, Bytes); 21] {
     let (caller, revoke) = (|| Caller::Nobody, || Operation::LeaseRevoke { id: 7 });
     let removal = || MembershipChange {
         founders: [].into(),
@@ -58,6 +61,18 @@ pub fn envelopes() -> [(Envelope, Bytes); 14] {
     let learner = Change::FurtherLearner { caller: caller(), change: removal(), learners_max: 3 };
     let authenticator = ("a@R", std::time::Duration::from_nanos(6), [0; 16]);
     let login = synod_database::auth::TicketLogin::new(Some("t".into()), "a".into(), 5, authenticator);
+    let backup = |change: RecordChange| Change::Backup(change.into());
+    let record = || Record {
+        line: 5,
+        writer: 6,
+        target: "b".into(),
+        fetched: 8,
+        saved: 7,
+        users: AuthVersion { enabled: true, revision: 2 },
+        saved_millis: 9,
+        has_snapshot: false,
+        holds_history: true,
+    };
     // The level and the kind, and what follows the identity and the floor.
     [
         (Change::Store(revoke()), "1 0", "1 5 e"),
@@ -74,6 +89,13 @@ pub fn envelopes() -> [(Envelope, Bytes); 14] {
         (compared, "8 1f", "1 14 5:8 1:4 6:4 7:8"),
         (learner, "9 1f", "1 15 3:4 0:4 0:4 0:4 1 2:8"),
         (Change::TicketLogin(login.into()), "a 6", "1 1:4 74 1:4 61 5:8 5f 6:8 0:8 0:8"),
+        (Hold { standby: 5, revision: 7 }.lapse(), "11 7", "0:4 0 16 5:4 7:8"),
+        (Change::Time(Some(Mark { millis: 9, revision: 7 })), "e 8", "1 9:8 7:8"),
+        (Change::Time(None), "e 8", "0"),
+        (backup(RecordChange::Begin(record())), "e 9", "0 5:8 6:8 1:4 62 8:8 7:8 2:8 1 9:8 0 1"),
+        (backup(RecordChange::Report(record(), 4)), "e 9", "1 5:8 6:8 1:4 62 8:8 7:8 2:8 1 9:8 0 1 4:8"),
+        (backup(RecordChange::Lapse(5, 7)), "e 9", "2 5:8 7:8"),
+        (backup(RecordChange::Forget(5)), "e 9", "3 5:8"),
     ]
     .map(|(change, kind, body)| {
         (Envelope::new((ME, 2, 4), 3, change), hex(&format!("{kind} 1:8 2:8 4:8 3:8 {body}")))
