@@ -5,10 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use synod_lab::catalogue;
-use synod_lab::entry::Entry;
+use synod_lab::entry::{Entry, Settings};
 use synod_lab::hunt::{Campaign, Verdict};
+use synod_lab::mechanism::database::DatabaseMechanism;
 use synod_lab::replay::ReplayOptions;
-use synod_sim::{Diagram, Findings, Hunt};
+use synod_sim::{Diagram, Findings, Hunt, Plan, Report};
 
 /// Enough to exercise everything. Longer campaigns are run by hand.
 const RUNS: u64 = 60;
@@ -19,6 +20,14 @@ fn database() -> &'static dyn Entry {
 
 fn findings() -> Findings {
     Findings::at(Path::new(env!("CARGO_MANIFEST_DIR")).join("findings/database"))
+}
+
+/// Repeats runs that had no times and no backup when they failed. With those they would take
+/// another course.
+fn repeat(hunt: &Hunt, settings: &Settings) -> Report {
+    let plan = |seed| database().plan(seed, settings);
+    let make = |plan: &Plan| DatabaseMechanism::database(plan, None).without_history();
+    hunt.go(plan, make, &mut |_, _| true).expect("plans can be run")
 }
 
 // Guarantee (cluster): All responses together are linearizable. Acknowledged writes are never lost,
@@ -93,8 +102,7 @@ fn runs_that_once_stood_still_end() {
         1_798_793_709,
     ];
     let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
-    let campaign = Campaign { entry: database(), settings: database().settings(), hunt, findings: None };
-    let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;
+    let report = repeat(&hunt, &database().settings());
     let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
     assert!(found.is_empty(), "{found:#?}");
     assert_eq!(report.exercised.count("damage.runs that end without a sound copy"), 0);
@@ -108,8 +116,7 @@ fn damage_that_was_once_repaired_wrongly_is_repaired() {
     let first = vec![1_798_642_228, 1_798_642_421, 1_798_642_436, 1_798_642_471, 1_798_668_082];
     let hunt = Hunt { runs: first.len() as u64, first, ..Hunt::default() };
     let settings = database().settings().with(&[("rot", "true")]);
-    let campaign = Campaign { entry: database(), settings, hunt, findings: None };
-    let report = campaign.go(&mut |_, _| true).expect("plans can be run").report;
+    let report = repeat(&hunt, &settings);
     let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
     assert!(found.is_empty(), "{found:#?}");
     assert_eq!(report.exercised.count("damage.runs that end without a sound copy"), 0);
