@@ -17,7 +17,7 @@ const ASKERS: &[&str] = &[
     "state/shards.rs",
     // A move refuses a divided keyspace.
     "state/mirror.rs",
-    // The remedies for damage differ with shards, and these tell an operator.
+    // The remedies for damage differ with shards: the first refuses one, and the second advises.
     "damage/offers.rs",
     "damage/repairs/report.rs",
 ];

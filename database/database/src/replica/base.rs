@@ -138,7 +138,7 @@ impl<K: Kv> Base<K> {
 
         let mut outputs = HubOutput::new();
         let has_more = self.hub.catch_up(&history, pages, &mut outputs);
-        self.impairment.note_catch_up(&history, !has_more && self.hub.wants_history());
+        self.impairment.note_catch_up(&history, || !has_more && self.hub.wants_history());
         reply_to_watches(outputs, out);
         has_more
     }

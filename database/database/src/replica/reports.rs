@@ -380,7 +380,7 @@ impl Reports {
         self.status_of = None;
     }
 
-    /// Follows a persist, after which the durable keys are no longer those from `before`.
+    /// Follows a persist, which may have made other keys durable than those from `before`.
     pub fn note_persisted<K: Kv>(
         &mut self,
         state: &State<K>,

@@ -85,7 +85,7 @@ pub(in crate::replica) trait Holders {
     fn has_reported_after(&self, member: NodeId, time: Duration) -> bool;
     /// Whether a snapshot brings keys, so that it can replace a damaged store.
     fn snapshot_has_keys(&self) -> bool;
-    /// Only for what an operator is told, whose remedies differ with shards.
+    /// An operator's remedies differ with shards, and a divided store takes no keys from a backup.
     fn is_divided(&self) -> bool;
 }
 

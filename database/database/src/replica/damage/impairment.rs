@@ -110,8 +110,8 @@ impl Impairment {
     }
 
     /// Pauses the watches if they are stuck, and damage in this history is the reason.
-    pub fn note_catch_up<S>(&mut self, history: &PatientHistory<S>, is_stuck: bool) {
-        self.pauses_watches = history.has_met_damage.get() && is_stuck;
+    pub fn note_catch_up<S>(&mut self, history: &PatientHistory<S>, is_stuck: impl FnOnce() -> bool) {
+        self.pauses_watches = history.has_met_damage.get() && is_stuck();
     }
 
     /// Lets the watches try again, because they have changed.

@@ -6,6 +6,8 @@
 //! from a backup. [`FirstOutcomes`] makes an entry end after a crash as it did before.
 //!
 //! # How the replica calls it
+//! These are the main operations.
+//!
 //! | when | operations |
 //! |---|---|
 //! | after every job, and when idle | [`Repairs::step`], [`Repairs::has_work`] |
@@ -16,6 +18,7 @@
 //! | an entry replaces lost keys | [`Impairment::note_given_up`] |
 //! | before other work | [`Impairment::allows_upkeep`] and the like |
 //! | that work reads the store | [`Impairment::upkeep`], [`Impairment::history`] |
+//! | the sweep runs, and may give up damaged history | [`Impairment::sweep`] |
 //! | around each operation | [`FirstOutcomes::of`], [`FirstOutcomes::note`] |
 //! | at a start | [`FirstOutcomes::recall`], [`FirstOutcomes::inherit_log`] |
 //!

@@ -13,25 +13,26 @@
 //! | a batch is written | `follow_abandonment`, `finish_batch` |
 //! | a job ends | `advance_copies`, `may_begin_copy`, `end_pause`, `finish_job` |
 //! | the replica is idle | `has_idle_work`, `idle`, `clear`, `sweepable` |
-//! | a snapshot is installed, or damage is found | `follow_snapshot`, `drop_copies_with_gaps` |
+//! | a snapshot is installed, or damage is found | `end_pause`, `follow_snapshot`, `drop_copies_with_gaps` |
 //!
 //! [`holders`] tells a repair and a forced start who else has this member's keys, and [`status`]
 //! has the methods of [`Replica`](super::Replica) by which the driver sees the shards.
 //!
 //! # What it needs
 //! It works on the [`Base`]: the state, its persistence, the watches, and what damage allows. It
-//! never applies a batch itself, but returns the entries that a pause has queued. Two things about
-//! shards are in the base, and so outside this folder:
-//! - `state/shards.rs` and `state/holdings.rs` have the map and the held keys, because these are
-//!   in the store, and change in one batch with the data;
-//! - `reports.rs` and `pace.rs` have what the peers hold, because every persist has to give the
-//!   node a new status before the node truncates its log.
+//! never applies a batch itself, but returns the entries that a pause has queued. These things
+//! about shards are outside this folder:
+//! - `state/` has the map, the held keys, the spans of leases and the comparisons of shards,
+//!   because these change in one batch with the data;
+//! - `reports.rs` has what the peers hold, and `pace.rs` the limits of writers, because every
+//!   persist has to give the node a new status before the node truncates its log;
+//! - `snapshots.rs` sends and installs only the shared state of a divided keyspace.
 //!
 //! # Who else knows of a division
 //! `xtask/tests/tidy/division.rs` allows the question in three more files:
 //! - `state/mirror.rs`, where a move refuses a divided keyspace as a rule of its own;
-//! - `damage/offers.rs` and `damage/repairs/report.rs`, which tell an operator, whose remedies
-//!   differ with shards.
+//! - `damage/offers.rs`, which refuses the keys of a backup in a divided store;
+//! - `damage/repairs/report.rs`, which tells an operator, whose remedies differ with shards.
 //!
 //! # Parts
 //! [`Sharding`] passes ticks, messages and responses to:

@@ -119,8 +119,10 @@ impl Questions {
             return true;
         }
         let is_only_voter = !peers(host).any(|peer| members(host).voters.contains(&peer));
-        let heard: Vec<NodeId> = round.answers().map(|(member, _)| member).collect();
-        (is_only_voter || !heard.is_empty()) && host.coverage(&heard) == Coverage::Certain
+        let has_answer = round.answers().next().is_some();
+        // The coverage is certain only where every member has all keys, whoever is named.
+        let has_every_member_all_keys = host.coverage(&[]) == Coverage::Certain;
+        (is_only_voter || has_answer) && has_every_member_all_keys
     }
 
     /// Looks for a way past an entry whose effect depends on the lost data.
