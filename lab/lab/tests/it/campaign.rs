@@ -59,6 +59,17 @@ fn a_short_campaign_finds_nothing_and_exercises_everything() {
     assert!(changes > 20, "expected more than 20 changes of members, found {changes}");
 }
 
+#[test]
+fn the_saved_findings_pass_on_their_first_course() {
+    let known = findings().load("database").expect("findings can be read");
+    let mut first: Vec<u64> = known.iter().map(|finding| finding.seed).collect();
+    first.dedup();
+    let hunt = Hunt { runs: first.len() as u64, first, twice: false, ..Hunt::default() };
+    let report = repeat(&hunt, &database().settings());
+    let found: Vec<_> = report.violations.iter().map(|run| (run.seed, &run.found)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 // Guarantee (shards): A divided keyspace answers like a single store, even while shards are split,
 // merged and moved and members fail. No revision is used twice.
 // Guarantee (shards): After the faults end, every shard has all its replicas again within a minute.

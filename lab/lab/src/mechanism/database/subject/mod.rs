@@ -36,7 +36,7 @@ use super::nodes::Nodes;
 use super::operator::Operator;
 use super::oracle::{Horizon, MARKED_KEYS_MIN, Oracle};
 use super::progress::ProgressJudge;
-use super::properties::{HOLD_ENDS, LAST_COPY, TRUTH};
+use super::properties::{HELD_HISTORY, HOLD_ENDS, LAST_COPY, MARKS, TRUTH};
 use super::recovery::{Recovery, probes};
 use super::replicas::ReplicaComparison;
 use super::run_config::RunConfig;
@@ -213,7 +213,7 @@ impl DatabaseSubject {
         if !properties.contains(&TRUTH) {
             self.truth = None;
         }
-        if !properties.contains(&HOLD_ENDS) {
+        if ![MARKS, HELD_HISTORY, HOLD_ENDS].iter().any(|property| properties.contains(property)) {
             self.maintainers.keepers = None;
         }
     }
