@@ -92,6 +92,8 @@ pub enum MaintenanceFlaw {
     HashIgnoresCompaction,
     /// Only a report of its writer can end the hold of a backup on history.
     HoldEndsOnlyWithReport,
+    /// The report of a backup does not make the sweep wait for it.
+    SweepIgnoresBackups,
 }
 
 /// A known bug of a replica whose store is damaged. Tests switch one on and require the simulator

@@ -16,6 +16,7 @@ use crate::backup::records::hold_history;
 use crate::change::{Change, Envelope};
 use crate::codec::{Codec, decode_stored};
 use crate::decided::leases_of;
+use crate::flaws::MaintenanceFlaw;
 use crate::node::{Applied, Refusal, Reply};
 use crate::replica::batch::Batch;
 use crate::replica::failure::{Damaged, expect_engine, unless_damaged};
@@ -85,7 +86,9 @@ impl<K: Kv> State<K> {
             Change::Backup(change) => {
                 self.compacting |= store.is_sweep_held();
                 expect_engine(change.apply(store));
-                expect_engine(hold_history(store));
+                if self.config.maintenance_flaw != Some(MaintenanceFlaw::SweepIgnoresBackups) {
+                    expect_engine(hold_history(store));
+                }
             }
             Change::Publish(attributes) => cluster.publish(store, attributes),
             Change::Votes(_, change) => cluster.change_votes(store, index, change),

@@ -7,7 +7,7 @@ use super::Planted;
 use super::focus::{ms, quiet, replicated};
 use crate::mechanism::database::maintenance::{compares, keepers, room};
 use crate::mechanism::database::properties::{
-    FULL_LEADER, HOLD_ENDS, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
+    FULL_LEADER, HELD_HISTORY, HOLD_ENDS, NO_GROWTH, NO_SPACE, ROOM_RETURNS, SOUND_REPLICAS,
 };
 
 /// The parts that most of these bugs share: a world with quotas, whose clients mostly put.
@@ -75,6 +75,20 @@ pub const BUGS: &[(MaintenanceFlaw, Planted)] = &[
             name: "silent-backup-keeps-its-hold",
             sentence: "Only a report of its writer ends the hold of a backup, so a writer that is gone fills the store.",
             breaks: &[HOLD_ENDS],
+            plan: |plan| world_that(keepers::has_backup, plan),
+            setting: |setting| {
+                setting.load.think = ms(40);
+                setting.load.mix.compact = 10;
+            },
+            ..USUAL
+        },
+    ),
+    (
+        MaintenanceFlaw::SweepIgnoresBackups,
+        Planted {
+            name: "sweep-ignores-backups",
+            sentence: "A member removes compacted history that a backup still needs.",
+            breaks: &[HELD_HISTORY],
             plan: |plan| world_that(keepers::has_backup, plan),
             setting: |setting| {
                 setting.load.think = ms(40);

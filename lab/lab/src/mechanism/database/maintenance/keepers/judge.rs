@@ -165,6 +165,10 @@ pub fn obstacle_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Orac
         if !is_sound(replica) || replica.is_divided() {
             continue;
         }
+        // A sweep with tiny steps waits for one persist after the other, which can take a minute.
+        if replica.is_compacting() {
+            continue;
+        }
         let oldest = replica.view().oldest_revision(&Span::ALL).expect(IN_MEMORY);
         if oldest < replica.compacted() {
             return Some(format!("{} keeps compacted history from revision {oldest}", replica.node()));
