@@ -3,8 +3,8 @@
 //! A sync writes whole blocks, so it writes the last block of the sync before it again. Padding
 //! prevents that, at the price of space in the log. At a steady load of 2 kB values it saves a
 //! quarter of the bytes that the log writes. It saves half a block for each sync on average, so a
-//! large sync is not padded. Versions before 0.1.3 refuse a padded record, so only a member whose
-//! store they refuse too writes one.
+//! large sync is not padded. Versions before 0.1.3 refuse a padded record. So a member pads only
+//! once its store has a format that those versions refuse anyway.
 //!
 //! ```text
 //! padded record = ff · length of the write (4, little-endian) · write · zeros
@@ -14,7 +14,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use synod_storage::wal::Log;
 use synod_storage::wal::format::{BLOCK_BYTES, FRAME_HEADER_BYTES, frame_bytes};
 
-/// No write begins with it, because its first byte is its version.
+/// The first byte of a padded record. A plain write begins with its version, which is never this.
 const TAG: u8 = 0xff;
 /// The tag and the length.
 const HEAD_BYTES: usize = 5;
@@ -23,16 +23,22 @@ const SYNC_BYTES_MAX: usize = 2 * BLOCK_BYTES;
 /// The more of a block is padding, the less likely it is to save the next sync a block.
 const PADDING_BYTES_MAX: usize = BLOCK_BYTES / 4 * 3;
 
-/// Pads the last of the `writes` that are about to be appended and synced, if as many bytes again
-/// would not fit into its block and over a quarter of the block is used. So padding at most doubles
-/// their size. `appended` is the number of bytes that were appended for the same sync before.
+/// Pads the last of the `writes` that are about to be appended and synced, if that is likely to
+/// save the next sync a block. Padding at most doubles their size. `appended` is the number of
+/// bytes that were appended for the same sync before.
 pub fn pad(log: &Log, appended: usize, writes: &mut [Bytes]) {
     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
     let Some(room) = log.room_in_block(bytes) else { return };
-    let is_worth_it = (HEAD_BYTES..bytes.min(PADDING_BYTES_MAX)).contains(&room);
-    if !is_worth_it || appended + bytes > SYNC_BYTES_MAX {
+    if room < HEAD_BYTES {
         return;
     }
+    // If the next sync is as large as this one and fits into the room, it writes one block anyway.
+    let would_next_sync_fit = bytes <= room;
+    let is_sync_large = appended + bytes > SYNC_BYTES_MAX;
+    if would_next_sync_fit || is_sync_large || room >= PADDING_BYTES_MAX {
+        return;
+    }
+
     let Some(last) = writes.last_mut() else { return };
     let length = frame_bytes(last.len()) - FRAME_HEADER_BYTES + room;
     let mut padded = Vec::with_capacity(length);

@@ -41,11 +41,11 @@ impl SavedCopies {
     /// # Errors
     /// When the store cannot be read, or the disk fails or has no room.
     pub fn save<S: Reader>(&self, view: &View<S>) -> io::Result<()> {
-        // A file without a name would have to be copied to get one.
+        // It has a name from the start, so that a rename can finish it without a copy.
         let unfinished = self.directory.join(format!("{SAVED_COPY_PREFIX}unfinished"));
         let file = File::create(&unfinished)?;
         if let Err(error) = self.write(view, &file) {
-            // The disk may be full.
+            // Give the space back, because the disk may be full.
             file.set_len(0)?;
             return Err(error);
         }
@@ -63,7 +63,7 @@ impl SavedCopies {
         Download::of_file(File::open(&path).map_err(file_error(&path))?, &path)
     }
 
-    /// Removes the copies that are older than a whole state which the member has.
+    /// Removes the copies from before `whole_at`, a revision of which the member has a whole copy.
     ///
     /// # Errors
     /// When a file cannot be removed.
@@ -87,13 +87,15 @@ impl SavedCopies {
         file.sync_all()
     }
 
+    /// The revisions of the saved copies. What cannot be listed is left out.
     fn revisions(&self) -> Vec<Revision> {
         let revision_of = |entry: fs::DirEntry| {
             let name = entry.file_name();
             let revision = name.to_str()?.strip_prefix(SAVED_COPY_PREFIX)?.strip_suffix(".db")?;
             revision.parse().ok()
         };
-        fs::read_dir(&self.directory).into_iter().flatten().flatten().filter_map(revision_of).collect()
+        let Ok(entries) = fs::read_dir(&self.directory) else { return Vec::new() };
+        entries.filter_map(Result::ok).filter_map(revision_of).collect()
     }
 }
 

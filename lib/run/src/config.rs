@@ -248,43 +248,45 @@ impl Config {
         let (jobs, given) = std::sync::mpsc::channel();
         let (emitted, events) = Receiver::new(&ending);
 
-        let notify = notices.clone();
-        let counting = Arc::clone(&links);
+        let disk_notices = notices.clone();
+        let disk_links = Arc::clone(&links);
         let disk_thread = spawn("run-disk", &ending, notices.clone(), move || {
             let synced = |ticket, bytes| {
                 // Without a receiver the node is stopping.
-                let _ = notify.send(Notice::Synced(ticket, bytes));
+                let _ = disk_notices.send(Notice::Synced(ticket, bytes));
             };
             let Some((log, folder)) = log else {
                 discard(&requests, synced);
                 return Ok(());
             };
-            disk::write(log, &folder, &requests, synced, &counting.monitor).map_err(|error| error.to_string())
+            disk::write(log, &folder, &requests, synced, &disk_links.monitor)
+                .map_err(|error| error.to_string())
         })?;
-        let notify = notices.clone();
+        let worker_notices = notices.clone();
         let worker_thread = spawn("run-worker", &ending, notices.clone(), move || {
-            work(worker, &given, &notify, start);
+            work(worker, &given, &worker_notices, start);
             Ok(())
         })?;
 
         let out = Outputs { links: Arc::clone(&links), disk, jobs, events: emitted };
         let mut inputs = Inputs { notices: noticed, commands: submitted, arrivals };
-        let serving = Arc::clone(&links);
-        let reason = Arc::clone(&ending);
+        let core_links = Arc::clone(&links);
+        let core_ending = Arc::clone(&ending);
         let Config { names, wall_error, .. } = self;
         let core = thread::Builder::new().name("run-core".to_owned()).spawn(move || {
-            // The driver outlives the guard, so that its clients learn why it has ended.
+            // Dropping the driver closes the channels to its clients. It must outlive
+            // `record_failure`, so that they find the reason for the end when that happens.
             let mut driver = Driver::new(machine, durable, out, start, wall_error);
             let run = async {
                 tokio::select! {
                     ended = driver.run(saved, &mut inputs) => ended,
-                    reason = serve(Arc::clone(&serving), listener, dials, names) => Err(reason),
+                    reason = serve(Arc::clone(&core_links), listener, dials, names) => Err(reason),
                 }
             };
-            guard(&reason, || runtime.block_on(run));
+            record_failure(&core_ending, || runtime.block_on(run));
             runtime.block_on(async {
-                if let Some(gate) = &serving.gate {
-                    gate.save(&serving.monitor).await;
+                if let Some(gate) = &core_links.gate {
+                    gate.save(&core_links.monitor).await;
                 }
             });
             // A name server that does not answer must not hold up the end.
@@ -310,8 +312,8 @@ impl Config {
         }
     }
 
-    /// Begins a life of the node, whose log is open and durable up to `durable`. Returns what
-    /// [`Links::new`] returns.
+    /// Begins a life of the node, whose log is open and durable up to `durable`. Returns the links,
+    /// the queue of what arrives on them, and the queue of the peers to dial.
     fn open_links(
         &self,
         socket: tokio::net::UdpSocket,
@@ -320,6 +322,7 @@ impl Config {
     ) -> Result<(Arc<Links>, mpsc::UnboundedReceiver<Arrival>, mpsc::UnboundedReceiver<NodeId>), Error> {
         let cipher = Cipher::new(self.me, &self.group, self.secret.as_deref());
         let life = Life::from_le_bytes(random());
+        // The gate is the node's guard together with its file.
         let gate = match &self.data {
             Some(folder) if self.is_guarded => Gate::open(folder, self.me, &self.guard, life, durable)
                 .map(Some)
@@ -431,6 +434,7 @@ fn discard(requests: &std::sync::mpsc::Receiver<Vec<disk::Request>>, mut synced:
     }
 }
 
+/// The worker's thread. It does the jobs in batches, and background work while no job waits.
 fn work<M: Portable>(
     mut worker: impl Worker<M>,
     jobs: &std::sync::mpsc::Receiver<Vec<M::Job>>,
@@ -438,10 +442,10 @@ fn work<M: Portable>(
     start: Instant,
 ) {
     let now = || Mono::from_start(start.elapsed());
-    let mut has_more = true;
+    let mut may_have_idle_work = true;
     loop {
         let mut batch: Vec<_> = jobs.try_iter().flatten().collect();
-        if batch.is_empty() && !has_more {
+        if batch.is_empty() && !may_have_idle_work {
             let Ok(next) = jobs.recv() else { return };
             batch = next;
         }
@@ -451,7 +455,12 @@ fn work<M: Portable>(
         for job in batch {
             worker.work(now(), job, &mut output);
         }
-        has_more = count > 0 || worker.idle(now(), &mut output);
+        if count == 0 {
+            may_have_idle_work = worker.idle(now(), &mut output);
+        } else {
+            // The jobs may have left some, so the worker is asked before the thread sleeps.
+            may_have_idle_work = true;
+        }
         if notices.send(Notice::Worked(count, output)).is_err() {
             return;
         }
@@ -467,15 +476,15 @@ fn spawn<M: Portable>(
 ) -> io::Result<JoinHandle<()>> {
     let ending = Arc::clone(ending);
     thread::Builder::new().name(name.to_owned()).spawn(move || {
-        guard(&ending, run);
+        record_failure(&ending, run);
         if let Some(reason) = ending.get() {
             let _ = notices.send(Notice::Failed(reason.clone()));
         }
     })
 }
 
-/// Records an error or a panic as the reason for the node's end, unless it has one.
-fn guard(ending: &Ending, run: impl FnOnce() -> Result<(), String>) {
+/// Calls `run`. Its error or panic becomes the reason for the node's end, unless there is one.
+fn record_failure(ending: &Ending, run: impl FnOnce() -> Result<(), String>) {
     let ended = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or(panic.downcast_ref().copied()).unwrap_or("no message");

@@ -1,6 +1,9 @@
 //! The memory of the Cluster page: the rate of requests, recent events, and the last answer of each
 //! member. It learns from rounds of questions, which stop while no page is open. The requests of
 //! such a pause come from the counts that the members keep for `synod top`.
+//!
+//! The page of a development cluster has a *button* that crashes the leader (`stop.rs`). It reports
+//! the crash and the next election itself, with more exact times than rounds can give.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -28,8 +31,9 @@ pub struct History {
     /// The newest term in which a leader was seen.
     led_term: u64,
     is_leaderless: bool,
-    /// When the button last reported the leader. A round that began earlier knows less.
-    told_at: Option<Instant>,
+    /// When the button last reported a crash or an election. A round that began earlier is out of
+    /// date about the leader.
+    button_reported_at: Option<Instant>,
     last_round: Option<Instant>,
     /// From the last round that had counters.
     counted: Option<Counts>,
@@ -91,7 +95,7 @@ impl History {
         for member in &round.report.members {
             self.observe_member(round, member, moment);
         }
-        if self.told_at.is_none_or(|told_at| told_at < round.at) {
+        if self.button_reported_at.is_none_or(|reported_at| reported_at < round.at) {
             self.observe_leader(round, moment);
         }
         self.count_requests(round);
@@ -119,7 +123,8 @@ impl History {
                     Some(LastAnswer { role: "leader", .. }) => format!("{name}, the leader, falls silent"),
                     _ => label.clone(),
                 };
-                return self.add(moment, "silent", label, text);
+                self.add(moment, "silent", label, text);
+                return;
             }
         };
         known.last = Some(LastAnswer {
@@ -154,12 +159,14 @@ impl History {
         };
         let statuses = report.members.iter().filter_map(|member| member.answer.as_ref().ok());
         let term = statuses.filter(|status| status.leader == leader).map(|status| status.raft_term).max();
-        self.lead(&report.name_of(leader), term.unwrap_or(0), moment, "");
+        self.note_leader(&report.name_of(leader), term.unwrap_or(0), moment, "");
     }
 
-    fn lead(&mut self, name: &str, term: u64, moment: Moment, addition: &str) {
-        // The leader of a term is told again after it was out of reach.
-        if term > self.led_term || self.is_leaderless && term == self.led_term {
+    /// Adds an event if this leader is news. `addition` is appended to the event's text.
+    fn note_leader(&mut self, name: &str, term: u64, moment: Moment, addition: &str) {
+        // A leader that was out of reach for a while is announced again, although its term is old.
+        let is_back = self.is_leaderless && term == self.led_term;
+        if term > self.led_term || is_back {
             self.led_term = term;
             self.is_leaderless = false;
             self.add(
@@ -183,7 +190,9 @@ impl History {
 
         let before = self.counted.take().or_else(|| Counts::at_start(round, &counts));
         let measured = before.and_then(|before| before.sample_until(round, &counts));
-        self.recall(round, last, measured.as_ref().map_or(round.at, |sample| sample.from));
+        // The time since the last counts that this sample does not cover was a pause.
+        let pause_end = measured.as_ref().map_or(round.at, |sample| sample.from);
+        self.recall(round, last, pause_end);
         self.samples.extend(measured);
         self.counted = Some(Counts { at: round.at, by_member: counts });
         self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
@@ -194,7 +203,9 @@ impl History {
         let ago = |at| round.at.duration_since(at);
         let remembered = round.traffic.iter().flat_map(steps).map(|step| step.began_ago).fold(0.0, f64::max);
         let remembered = Duration::from_secs_f64(remembered.min(CHART_SPAN.as_secs_f64()));
-        let Some(mut from) = round.at.checked_sub(remembered).max(since) else { return };
+        let remembered_since = round.at.checked_sub(remembered);
+        // The later of the two times, or the only one that is known.
+        let Some(mut from) = remembered_since.max(since) else { return };
         while from < until {
             // A short rest joins the last step.
             let step_end = from + TRAFFIC_STEP;
@@ -217,16 +228,16 @@ impl History {
         let moment = Moment { at, is_exact: true };
         self.members.entry(id).or_default().silence = Some(moment);
         self.is_leaderless = true;
-        self.told_at = Some(at);
+        self.button_reported_at = Some(at);
         let text = format!("{name}, the leader, is stopped by the button");
         self.add(moment, "silent", format!("{name} is stopped"), text);
     }
 
     /// Notes an election that was watched more closely than rounds can.
     pub fn elected(&mut self, name: &str, term: u64, at: Instant, gap: Duration) {
-        self.told_at = Some(at);
+        self.button_reported_at = Some(at);
         let addition = format!(", after {} without a leader", super::in_words(gap));
-        self.lead(name, term, Moment { at, is_exact: true }, &addition);
+        self.note_leader(name, term, Moment { at, is_exact: true }, &addition);
     }
 
     fn add(&mut self, moment: Moment, kind: &'static str, label: String, text: String) {
@@ -303,7 +314,7 @@ struct TrafficStep {
     rate: f64,
 }
 
-/// The steps, newest first. The period of the response is that of the newest step.
+/// The steps, newest first. The newest one began `traffic.seconds` ago.
 fn steps(traffic: &TrafficResponse) -> impl Iterator<Item = TrafficStep> {
     let length = TRAFFIC_STEP.as_secs_f64();
     traffic.rates.iter().zip(0u32..).map(move |(rate, number)| {

@@ -56,6 +56,7 @@ impl Message {
         match self {
             Message::Raft(message) => put(RAFT, MAIN, message, out),
             Message::Forward(envelopes) => put(PAYLOADS, MAIN, envelopes, out),
+            // An empty list is free for this use, because a `Forward` has at least one proposal.
             Message::Expedite => put(PAYLOADS, MAIN, &Vec::<Bytes>::new(), out),
             Message::Shards(ShardMessages(bytes)) => put(PAYLOADS, SHARDS, &vec![bytes.clone()], out),
             Message::Lease { boot, id, lease, renew } => {

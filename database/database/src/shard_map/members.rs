@@ -12,9 +12,11 @@ impl ShardMap {
     /// Checks that no keys would be lost with a member.
     ///
     /// # Errors
-    /// When no other replica of some shard is known to have all that has left the log.
+    /// When the member holds a shard of which no other replica is known to be complete, that is, to
+    /// have on disk all changes that are no longer in the log.
     pub fn check_removal(&self, member: NodeId) -> Result<(), ShardError> {
-        let needed = self.shards.iter().position(|shard| is_last(member, &shard.replicas, &shard.complete));
+        let needed =
+            self.shards.iter().position(|shard| is_indispensable(member, &shard.replicas, &shard.complete));
         match needed {
             Some(rank) => Err(ShardError::OnlyReplica { shard: rank as u16 + 1 }),
             None => Ok(()),
@@ -43,7 +45,8 @@ impl ShardMap {
         let is_member = |id: &NodeId| list.members.contains_key(id);
         for shard in &mut self.shards {
             shard.target.retain(is_member);
-            // A shard without replicas would look like one of a whole keyspace.
+            // If all replicas are gone, they stay listed. An empty list is how the map of an
+            // undivided keyspace begins, in which every member holds the shard.
             if shard.replicas.iter().any(is_member) {
                 shard.replicas.retain(is_member);
                 shard.complete.retain(is_member);
@@ -70,21 +73,29 @@ impl ShardMap {
         let mut repaired = self.clone();
         let mut ranks = Vec::new();
         for (rank, shard) in repaired.shards.iter_mut().enumerate() {
-            let left = shard.replicas.intersection(present).count();
-            if (1..=shard.replicas.len() / 2).contains(&left) && !shard.target.is_subset(present) {
+            let present_replicas = shard.replicas.intersection(present).count();
+            let has_source = present_replicas > 0;
+            let lacks_majority = present_replicas <= shard.replicas.len() / 2;
+            let has_absent_target = !shard.target.is_subset(present);
+            if has_source && lacks_majority && has_absent_target {
                 shard.target.retain(|member| present.contains(member));
                 ranks.push(rank);
             }
         }
         repaired.fill_targets(ranks, present.iter().copied());
-        (repaired != *self).then(|| repaired.unchanged())
+        if repaired == *self {
+            return None;
+        }
+        // The plan that would leave the repaired map as it is leads from this map to that one.
+        Some(repaired.unchanged())
     }
 
     /// Adds `members` to the targets of some shards, up to the number of copies. It prefers further
     /// zones, then members that have the shard, and then those with the fewest shards.
     ///
-    /// All versions must get the same result from the log, which has no sizes. So this is only a
-    /// first choice: the planner redirects the copies that would leave a member without room.
+    /// Members of all versions must compute the same result from the log, which does not have the
+    /// sizes of shards. So this is only a first choice: the planner redirects the copies that would
+    /// leave a member without room.
     fn fill_targets(
         &mut self,
         ranks: impl IntoIterator<Item = usize>,
@@ -110,12 +121,13 @@ impl ShardMap {
 }
 
 impl Holders {
-    /// Whether [`ShardMap::check_removal`] keeps a member for a shard with these holders.
+    /// Whether a shard with these holders makes [`ShardMap::check_removal`] refuse the member.
     pub fn depend_on(&self, member: NodeId) -> bool {
-        is_last(member, &self.replicas, &self.complete)
+        is_indispensable(member, &self.replicas, &self.complete)
     }
 }
 
-fn is_last(member: NodeId, replicas: &BTreeSet<NodeId>, complete: &BTreeSet<NodeId>) -> bool {
+/// Whether `member` is a replica, and no other replica is known to be complete.
+fn is_indispensable(member: NodeId, replicas: &BTreeSet<NodeId>, complete: &BTreeSet<NodeId>) -> bool {
     replicas.contains(&member) && complete.iter().all(|other| *other == member)
 }

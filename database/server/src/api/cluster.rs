@@ -29,7 +29,8 @@ impl<B: MemberApi> ClusterService<B> {
         &self,
         request: pb::MemberListRequest,
     ) -> Result<pb::MemberListResponse, Status> {
-        let consistency: Consistency = convert::consistency(!request.linearizable);
+        let is_serializable = !request.linearizable;
+        let consistency: Consistency = convert::consistency(is_serializable);
         let members = self.0.backend.members(consistency).await?.into_iter().map(member).collect();
         // As in etcd, the header has no revision.
         Ok(pb::MemberListResponse { header: self.0.header(0), members })
@@ -80,8 +81,8 @@ impl<B: MemberApi> ClusterService<B> {
         let release = summary.release.get_or_insert_default();
         super::VERSION.clone_into(&mut release.version);
         release.format_level = Level::NEWEST.0.into();
-        if let Some(member) = self.0.backend.diagnosis() {
-            member.diagnose(&mut summary);
+        if let Some(diagnosis) = self.0.backend.diagnosis() {
+            diagnosis.diagnose(&mut summary);
         }
         Ok(summary)
     }
@@ -89,6 +90,7 @@ impl<B: MemberApi> ClusterService<B> {
     /// Adds a member. The operator starts it afterwards.
     pub async fn member_add(&self, request: pb::MemberAddRequest) -> Result<pb::MemberAddResponse, Status> {
         let peer_urls = peer_urls(&request.peer_ur_ls)?;
+        // In the API, the id 0 stands for no member, as in a status without a leader.
         let id = synod_transport::random().max(1);
         let listed = ListedMember { peer_urls, is_learner: request.is_learner };
         let members = self.change(MembershipAction::Add(NodeId(id), listed)).await?;

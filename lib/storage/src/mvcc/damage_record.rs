@@ -13,10 +13,11 @@ use crate::kv::{Direction, MemorySnapshot, Reader, Space, Span};
 
 /// The `Meta` key of the damaged values. Snapshots and hashes leave it out.
 pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
-/// The spaces of which the store has a second copy. `Count` has one in its `KeyCounts`.
+/// The spaces of which the store keeps a second copy in memory. The space `Count` is not listed,
+/// because its second copy is the store's `KeyCounts`.
 pub(super) const RESIDENT: [Space; 2] = [Space::Lease, Space::Meta];
 
-/// What an operation or a sweep does without data that is damaged.
+/// What an operation or a sweep does when it needs data that is damaged.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -78,17 +79,20 @@ pub(super) struct Concessions {
     pub incomplete: Option<StoreError>,
 }
 
-/// Which unreadable values an original has. Only these may be superseded without being read,
-/// because their error may pass.
+/// Which unreadable values are kept in an original, that is, in a preserved store. A read error may
+/// be temporary, so an operation may supersede an unreadable value only once an original has it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KeptValues {
     /// The versions up to this revision are kept. It is the maximum if none needs to be kept.
     pub through: Revision,
-    /// The store's revision, while its next operation goes on without an original for lack of room.
+    /// Set if the disk had no room for an original. While the store stays at this revision, an
+    /// operation may go on without one, because it may be what makes room.
     pub waived_at: Option<Revision>,
-    /// The revision of a later version, for which an operation has failed.
+    /// The revision of a version after `through`. An operation has failed to supersede it, and
+    /// waits for an original that has it.
     pub wanted: Option<Revision>,
-    /// The store's revision when the last attempt to make an original failed for another reason.
+    /// The store's revision when the last attempt to make an original failed, unless the reason was
+    /// a lack of room.
     pub failed_at: Option<Revision>,
 }
 
@@ -96,7 +100,7 @@ pub(super) struct KeptValues {
 #[derive(Clone, Debug, Default)]
 pub(super) struct DamagedValues {
     pub entries: BTreeSet<(Space, Bytes)>,
-    /// Whether `Meta` has other ones.
+    /// Whether `entries` have changed since they were last written to `Meta`.
     pub has_changed: bool,
     /// Further ones that an operation has met, for the next review of the damage.
     pub unreviewed: Vec<(Space, Bytes)>,
@@ -144,8 +148,8 @@ pub(super) fn load_resident(engine: &impl Reader) -> Result<MemorySnapshot, Stor
     let mut resident = MemorySnapshot::default();
     for space in RESIDENT {
         for entry in engine.scan(space, Span::ALL, Direction::Forward) {
-            // Copies do not keep the blocks of tables in memory.
             let (key, value) = entry?;
+            // The bytes are copied, because a slice would keep its table's whole block in memory.
             resident.set(space, Bytes::copy_from_slice(&key), Some(Bytes::copy_from_slice(&value)));
         }
     }

@@ -212,7 +212,7 @@ fn decode_txn(decoder: &mut Decoder, nesting_left: usize) -> Result<TxnRequest, 
     })
 }
 
-/// The claimed count allocates at most one element: the list grows as more are read.
+/// The count may be damaged, so no memory is reserved for it: the list grows as elements are read.
 fn decode_list<T>(
     decoder: &mut Decoder,
     mut element: impl FnMut(&mut Decoder) -> Result<T, DecodeError>,
@@ -221,7 +221,8 @@ fn decode_list<T>(
     if count > TXN_LIST_ITEMS_MAX as u64 {
         return Err(DecodeError::OutOfRange { what: "length of a list" });
     }
-    let mut list = Vec::with_capacity(usize::from(count == 1));
+    // A first `push` would reserve room for several elements, which a list of one does not need.
+    let mut list = if count == 1 { Vec::with_capacity(1) } else { Vec::new() };
     for _ in 0..count {
         list.push(element(decoder)?);
     }

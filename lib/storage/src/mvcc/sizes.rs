@@ -32,7 +32,9 @@ impl<S: Reader> View<S> {
     /// # Errors
     /// When the store cannot be read.
     pub fn span_size(&self, span: &Span) -> Result<SpanSize, StoreError> {
-        let bytes = self.census(span, vec![Bytes::new()])?.bytes()[0];
+        // A single piece that begins at the empty key covers the whole span.
+        let census = self.census(span, vec![Bytes::new()])?;
+        let bytes = census.bytes()[0];
         Ok(SpanSize { keys: key_counts::count(&self.live(), span)?, bytes })
     }
 
@@ -42,10 +44,12 @@ impl<S: Reader> View<S> {
     /// # Errors
     /// When the store cannot be read.
     pub fn cut_keys(&self, span: &Span, pieces: usize) -> Result<Vec<Bytes>, StoreError> {
+        // Only the sample is needed, so no pieces are counted.
         let census = self.census(span, Vec::new())?;
         let mut cuts = census.quantiles(span, pieces);
         let first = census.sampled(span).first();
         cuts.dedup();
+        // A cut at the first sampled key could leave the piece before it empty.
         cuts.retain(|cut| first.is_some_and(|(first, _)| first < cut));
         Ok(cuts)
     }
@@ -114,7 +118,7 @@ impl<K: Kv> Store<K> {
     pub fn census_step(&mut self, entries_max: usize) -> Result<Option<Census>, StoreError> {
         let Some((recount, census)) = &mut self.sizing.census else { return Ok(None) };
         if let Err(error) = recount.advance(entries_max, &mut |key, bytes| census.add(key, bytes)) {
-            // Its snapshot keeps any damage, whatever is repaired.
+            // The census reads a snapshot, which stays damaged after a repair. So it begins anew.
             self.count_spans(self.counted_starts().to_vec())?;
             return Err(error);
         }

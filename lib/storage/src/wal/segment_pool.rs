@@ -73,7 +73,7 @@ pub(super) struct SegmentPool {
     pub retiring: VecDeque<u64>,
     /// Set when the log is dropped. Interrupts the preparation of a segment.
     pub stop: Arc<AtomicBool>,
-    /// Each piece of zeros is a step.
+    /// Shows that the work advances. Each task and each written piece of zeros counts as a step.
     pub progress: Arc<Progress>,
 }
 
@@ -90,6 +90,7 @@ impl SegmentPool {
             }
         };
 
+        // The extent must include the segment before a file has its name. See `Extent::last`.
         self.extent.last = sequence;
         self.extent.write(&*self.directory)?;
         if source != name {
@@ -167,12 +168,12 @@ impl SegmentPool {
     fn retire_one(&mut self, sequence: u64) -> io::Result<()> {
         let name = segment_name(sequence);
         let spare = spare_name(sequence);
-        let whole = match self.directory.open_to_read(&name) {
+        let has_right_size = match self.directory.open_to_read(&name) {
             // An earlier attempt has removed the name, and could not make that durable.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return self.directory.sync(),
             file => file?.size()? == self.segment_bytes,
         };
-        if whole && self.spares.len() < self.spares_max {
+        if has_right_size && self.spares.len() < self.spares_max {
             self.directory.rename(&name, &spare)?;
             self.spares.push(spare);
         } else {
@@ -221,6 +222,7 @@ impl SegmentPipeline {
                 pool.progress.set_work(true);
                 match task {
                     Task::Prepare(sequence) => {
+                        // This tries again what an earlier task has failed to retire.
                         pool.retire(RETIRED_KEPT);
                         // An error means that the log was dropped and does not need the segment.
                         let _ = outgoing.send(pool.prepare(sequence));
@@ -230,6 +232,7 @@ impl SegmentPipeline {
                 pool.progress.step();
                 pool.progress.set_work(false);
             }
+            // The log is dropped, so no retired segment has to wait for its reuse.
             pool.retire(0);
         })?;
 

@@ -19,11 +19,11 @@ pub(super) struct Scan {
     pub request: RangeRequest,
     /// Read only the keys of this lease, without their versions.
     pub lease: Option<LeaseId>,
-    /// In the order of reading, until one has to be divided again.
+    /// One for each shard that the range touched when the scan began, in the order of reading.
     parts: Vec<ScanPart>,
     kvs: Vec<KeyValue>,
     count: i64,
-    /// The bytes after which the scan ends, if it reads one page only.
+    /// For a scan of one page ([`Scan::page`]), the bytes that the page still has room for.
     bytes_left: Option<usize>,
 }
 
@@ -88,7 +88,7 @@ impl Scan {
         self.bytes_left.is_some_and(|left| left == 0 || self.needed() == Some(0))
     }
 
-    /// The keys that are still needed; `None` for all.
+    /// The number of keys that are still needed; `None` if all keys have to be read.
     fn needed(&self) -> Option<u64> {
         if self.request.count_only {
             return Some(0);
@@ -116,13 +116,22 @@ impl Scan {
     ) -> Vec<PartRequest> {
         let revision = if self.request.revision > 0 { self.request.revision } else { revision };
         let needed = self.needed();
+        // With filters, or an order other than by key, any key may belong to the answer. The
+        // replicas then narrow their pages down, so that fewer keys are sent.
         let narrows = needed.is_none() && !self.request.stops_at_limit();
         let is_in_order = self.bytes_left.is_some() || needed.is_some_and(|needed| needed > 0);
-        let room = if is_in_order { usize::from(!self.is_full()) } else { PAGES_AT_ONCE_MAX };
+        let pages_at_once = if self.is_full() {
+            0
+        } else if is_in_order {
+            // Each page decides how much is needed of the next one.
+            1
+        } else {
+            PAGES_AT_ONCE_MAX
+        };
 
         let mut requests = Vec::new();
         let open = self.parts.iter_mut().enumerate().filter(|(_, part)| part.state != PartState::Done);
-        for (number, part) in open.take(room) {
+        for (number, part) in open.take(pages_at_once) {
             if part.state != PartState::Ready {
                 continue;
             }
@@ -161,6 +170,7 @@ impl Scan {
         self.take_up_to(number, Some(page), last, false);
     }
 
+    /// `last` is the key after which the part goes on, or `None` if it has no more keys.
     fn take_up_to(
         &mut self,
         number: usize,
@@ -184,11 +194,14 @@ impl Scan {
             self.count = self.count.saturating_add(page.count);
         }
         if let Some(left) = &mut self.bytes_left {
+            // If the part has more keys, the page must end here, or it would skip them.
             *left = if page.more { 0 } else { left.saturating_sub(page.kvs.iter().map(bytes_of).sum()) };
         }
         self.kvs.append(&mut page.kvs);
         if self.request.limit > 0 && !self.request.stops_at_limit() {
-            self.kvs = self.request.for_part().answer_from(std::mem::take(&mut self.kvs), 0).kvs;
+            // All keys have to be read, but only those that can still be in the answer are kept.
+            let candidates = std::mem::take(&mut self.kvs);
+            self.kvs = self.request.for_part().answer_from(candidates, 0).kvs;
         }
 
         let needs_more = self.needed() != Some(0);
@@ -217,7 +230,7 @@ impl Scan {
         true
     }
 
-    /// The keys that were read, as the result of a step.
+    /// The keys that were read, in ascending order whatever the request's order, and their count.
     pub fn into_result(mut self) -> RangeResponse {
         assert!(self.is_done(), "expected a scan that has all its pages, found one that lacks some");
         self.kvs.sort_by(|a, b| a.key.cmp(&b.key));

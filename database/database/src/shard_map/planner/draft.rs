@@ -12,13 +12,13 @@ use crate::shard_map::Condition::{Absent, Sound};
 use crate::shard_map::Shard;
 use crate::shard_map::layout::{Aim, Layout, Member, Piece, Takes, lacks_a_zone};
 
-/// The times until a member is replaced. Each is `None` while its timer runs down.
+/// The times until a member is replaced. Each is `None` while its cause does not apply.
 pub(super) struct Deadlines {
     /// Because it is absent or corrupt.
     pub failed: Option<Duration>,
     /// Because it stays behind.
     pub behind: Option<Duration>,
-    /// Because it is absent, and holds a shard up.
+    /// Because it is absent, and a shard waits for it to regain a majority or to finish a copy.
     pub absent: Option<Duration>,
 }
 
@@ -35,14 +35,15 @@ impl Planner {
     }
 
     /// The layout after the time `ahead`, if nothing else happens. It lacks the replicas that count
-    /// as lost by then, and the copies that cannot be finished. Without a time, all members that
-    /// are down count as lost.
+    /// as lost by then, and the copies that cannot be finished. If `ahead` is `None`, all members
+    /// that are down count as lost.
     pub(super) fn layout(&self, situation: Situation<'_>, ahead: Option<Duration>) -> Layout {
         let Situation { map, signals, flaw, .. } = situation;
         let members = self.remaining_members(situation, ahead);
 
-        // Peaks count as far as they came together. They do before a compaction, but not in a
-        // queue.
+        // The shards may have had their peaks at different times, so the sum of the peaks can be
+        // more than they ever needed at once. Their growth is scaled down to the peak of the total.
+        // Shards peak together before a compaction, but in turn if their keys form a queue.
         let total = signals.total(|load| load.bytes);
         let growth_apart = u128::from(signals.total(|load| load.peak_bytes).saturating_sub(total)).max(1);
         let peak = self.peak_bytes.max(self.former_peak_bytes);
@@ -80,7 +81,10 @@ impl Planner {
         let mut members = BTreeMap::new();
         for (id, seen) in &signals.members {
             let Deadlines { failed, behind, .. } = self.deadlines(situation, *id);
-            if is_due(failed, ahead) || behind.is_some_and(|time| time <= ahead.unwrap_or_default()) {
+            // A member that is only behind is not down. If `ahead` is `None`, it counts as lost
+            // only once its deadline has really passed.
+            let is_behind_too_long = behind.is_some_and(|time| time <= ahead.unwrap_or_default());
+            if is_due(failed, ahead) || is_behind_too_long {
                 continue;
             }
 
@@ -106,12 +110,12 @@ impl Planner {
     }
 }
 
-/// Whether a deadline has passed after the time `ahead`. Without a time, each one has.
+/// Whether a deadline has passed after the time `ahead`. If `ahead` is `None`, every deadline has.
 fn is_due(deadline: Option<Duration>, ahead: Option<Duration>) -> bool {
     deadline.is_some_and(|deadline| ahead.is_none_or(|ahead| deadline <= ahead))
 }
 
-/// What decides how the shards stand in a [`Planner::layout`].
+/// The facts from which [`Planner::layout`] makes a [`Piece`] of each shard.
 struct Forecast<'a> {
     planner: &'a Planner,
     situation: Situation<'a>,
@@ -157,8 +161,10 @@ impl Forecast<'_> {
 
         // An operator's move gets some time, unless it is a repair.
         let is_repair = signals.those(replicas, Sound).count() < copies;
-        let is_urgent = is_repair || is_due(Some(planner.rest(situation)), ahead);
+        let is_pause_over = is_due(Some(planner.rest(situation)), ahead);
+        let is_urgent = is_repair || is_pause_over;
         let is_gone = |id: &NodeId| is_due(planner.deadlines(situation, *id).absent, ahead);
+        // Whether the shard would wait for this member in vain.
         let holds_up = |id: &NodeId| {
             let is_receiver = !replicas.contains(id);
             if lacks_majority {
@@ -171,12 +177,14 @@ impl Forecast<'_> {
         let mut target = shard.target.clone();
         target.retain(|id| members.contains_key(id) && !holds_up(id));
 
-        // A replica that was to go fills such a gap at no cost.
+        // A sound replica that was to give up the shard can fill a gap without a copy.
         let gaps = copies - target.len();
-        target.extend(signals.those(&(replicas - &shard.target), Sound).take(gaps));
+        let outgoing = replicas - &shard.target;
+        target.extend(signals.those(&outgoing, Sound).take(gaps));
 
         // Members that have announced their absence must not take a majority with them.
         let away = Vec::from_iter(target.iter().copied().filter(|id| planner.away_for(*id).is_some()));
+        // The largest minority, but at least one member.
         let away_max = (copies.max(3) - 1) / 2;
         for id in away.iter().skip(away_max) {
             target.remove(id);
@@ -215,8 +223,8 @@ impl Situation<'_> {
     /// The step that gives up copies which stand in for a lost zone, at members that are filling
     /// up. A shard loses one only while all its replicas are in place, sound and undamaged.
     pub(super) fn shed(self, layout: &Layout) -> Option<Step> {
-        let is_counted = |id| layout.shares.iter().any(|share| share.id == id);
-        if !self.lacks_a_zone(is_counted) || !self.signals.is_measured() {
+        let is_in_layout = |id| layout.shares.iter().any(|share| share.id == id);
+        if !self.lacks_a_zone(is_in_layout) || !self.signals.is_measured() {
             return None;
         }
 
@@ -230,6 +238,7 @@ impl Situation<'_> {
             replicas == target && replicas == complete && replicas.iter().all(is_fit)
         });
 
+        // The reason is a placeholder until the shards are counted.
         let mut step = self.step_to(layout, Reason::TooFewCopies(0));
         let mut count = 0;
         for rank in layout.ranks().filter(|rank| after.target(*rank) != layout.target(*rank)) {
@@ -252,7 +261,10 @@ impl Situation<'_> {
         for rank in layout.ranks().filter(|rank| !layout.pieces[*rank].lacks_source) {
             let Shard { replicas, target, .. } = &self.map.shards[rank];
             let new = layout.target(rank);
-            let mut lost = Vec::from_iter(&(replicas - &new) - &layout.pieces[rank].target);
+            // The lost replicas are those that the forecast has dropped, before any move.
+            let dropped = replicas - &new;
+            let mut lost = Vec::from_iter(&dropped - &layout.pieces[rank].target);
+            // Those in the best condition stay first, and among them those of the present target.
             lost.sort_by_key(|id| (self.signals.condition(id), !target.contains(id)));
             let gaps = target.len().min(plan.copies as usize).saturating_sub(new.len());
             let (_, planned) = &mut plan.shards[rank];
@@ -264,7 +276,9 @@ impl Situation<'_> {
     /// The step that begins to improve a layout for the aims up to `last`, if there is one.
     pub(super) fn improve(self, layout: &Layout, last: Aim, moves_max: usize) -> Option<Step> {
         let mut layout = layout.clone().improved(last, moves_max);
+        // Moves that need the room which earlier ones free are left for a later step.
         layout.keep_moves(layout.first_stage());
+        // The reason is a placeholder until the losses are known.
         let step = self.step_to(&layout, Reason::TooFewCopies(0));
 
         // For each shard whose target changes, the members that it loses.
@@ -286,7 +300,8 @@ impl Situation<'_> {
         let shards_losing =
             |ids: &BTreeSet<NodeId>| losses.iter().filter(|lost| !lost.is_disjoint(ids)).count();
 
-        let unsound = &gone - &self.signals.those(&gone, Sound).collect();
+        let sound: BTreeSet<NodeId> = self.signals.those(&gone, Sound).collect();
+        let unsound = &gone - &sound;
         if !unsound.is_empty() {
             let count = shards_losing(&unsound);
             return Reason::Unsound(unsound, count);
@@ -299,7 +314,9 @@ impl Situation<'_> {
             return Reason::Leaving(leaving, count);
         }
 
-        match layout.moves.iter().find_map(|made| made.from) {
+        // A move without a giver adds a copy.
+        let first_giver = layout.moves.iter().find_map(|made| made.from);
+        match first_giver {
             Some(_) if last == Aim::Zones => Reason::TooFewZones(losses.len()),
             Some(from) => Reason::Full(layout.shares[from].id, layout.moves.len()),
             None if gone.is_empty() => Reason::TooFewCopies(losses.len()),

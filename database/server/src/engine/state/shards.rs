@@ -30,7 +30,8 @@ pub(crate) const LACKS_ROOM: &str = "the store is too close to its quota, or the
 #[derive(Default)]
 pub struct Shards {
     pub zone: String,
-    /// Set before a division of the keyspace can reach a view.
+    /// Set before the store applies anything that may divide the keyspace. So if it is still unset
+    /// after a view was taken, that view holds all keys.
     may_be_divided: AtomicBool,
     pub state: watch::Sender<Arc<ShardsState>>,
     /// The reads of more than single keys that the replica gathers now.
@@ -87,7 +88,8 @@ impl Shards {
         Ok(HeldView { view: Arc::new(view), held: held.map(Arc::new) })
     }
 
-    /// Whether a small job of the replica may go on with a large read.
+    /// Whether the replica is gathering a large read. Even a small answer of another member can
+    /// then cause much work, because it may let that read go on.
     pub fn has_large_reads(&self) -> bool {
         self.large_reads.load(Ordering::Relaxed) > 0
     }

@@ -18,7 +18,7 @@ use crate::engine::state::scrubs::{PassReport, Scope};
 
 /// The default rate of a pass.
 pub const SCRUB_BYTES_PER_SECOND: u64 = 16 << 20;
-/// A start has more urgent reads.
+/// The delay of the first pass. A member that has just started has more urgent reads.
 const FIRST_PASS_AFTER: Duration = Duration::from_secs(5);
 /// The shortest pause between two passes.
 const PAUSE_MIN: Duration = Duration::from_secs(30);
@@ -26,8 +26,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(30);
 const PAUSE_PER_PASS: u32 = 14;
 /// How often a pause checks whether damage was found elsewhere.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
-/// How long the damage that a requested pass has found must stay away to count as repaired. It is
-/// in nobody's report while it passes from the engine to the replica.
+/// How long a requested pass must see no damage before it counts its findings as repaired. One look
+/// is not enough: while the engine hands damage over to the replica, neither of them reports it.
 const REPAIRED_AFTER: Duration = Duration::from_secs(1);
 /// How long such a pass waits for the repair.
 const REPAIR_TIME_MAX: Duration = Duration::from_secs(10);
@@ -39,15 +39,15 @@ const CHECK_REPAIR_EVERY: Duration = Duration::from_millis(50);
 pub fn run(shared: &Shared, data_dir: &Path, bytes_per_second: u64, ended: &Receiver<()>) {
     lower_priority();
     shared.scrubs.serve_here();
-    let repairs = || (shared.damage.report().restored, shared.store.views.mended_tables());
-    let mut seen = repairs();
+    let mut repairs_seen = RepairCounts::of(shared);
     let mut due = Instant::now() + FIRST_PASS_AFTER;
     while !has_ended(ended) {
         shared.damage.read_files_again(&shared.metrics);
+        let has_new_repairs = || RepairCounts::of(shared) != repairs_seen;
         if let Some(scope) = shared.scrubs.begin() {
             Pass::new(shared, None, ended).run_requested(scope, data_dir);
-        } else if bytes_per_second > 0 && (Instant::now() >= due || repairs() != seen) {
-            seen = repairs();
+        } else if bytes_per_second > 0 && (Instant::now() >= due || has_new_repairs()) {
+            repairs_seen = RepairCounts::of(shared);
             let mut pass = Pass::new(shared, Some(bytes_per_second), ended);
             pass.read(Scope::AllFiles, data_dir);
             if !pass.is_interrupted {
@@ -62,6 +62,22 @@ pub fn run(shared: &Shared, data_dir: &Path, bytes_per_second: u64, ended: &Rece
 
 fn has_ended(ended: &Receiver<()>) -> bool {
     ended.try_recv() != Err(TryRecvError::Empty)
+}
+
+/// What has been repaired since the start.
+#[derive(PartialEq, Eq)]
+struct RepairCounts {
+    restored_entries: u64,
+    mended_tables: u64,
+}
+
+impl RepairCounts {
+    fn of(shared: &Shared) -> RepairCounts {
+        RepairCounts {
+            restored_entries: shared.damage.report().restored,
+            mended_tables: shared.store.views.mended_tables(),
+        }
+    }
 }
 
 struct Pass<'a> {
@@ -127,13 +143,14 @@ impl<'a> Pass<'a> {
     fn read_store(&mut self) -> Result<(), KvError> {
         let shared = self.shared;
         let mut counted = Scrubbed::default();
-        let mut follow = |so_far: Scrubbed| {
+        // The engine reports running totals, so only their increase is counted.
+        let mut note_progress = |so_far: Scrubbed| {
             shared.review_damage();
             let before = std::mem::replace(&mut counted, so_far);
             self.count(so_far.bytes - before.bytes, so_far.damaged - before.damaged)
         };
-        let all = shared.store.views.scrub(&mut follow)?;
-        follow(all);
+        let all = shared.store.views.scrub(&mut note_progress)?;
+        note_progress(all);
         self.has_skipped_values = all.has_skipped_values;
         Ok(())
     }
@@ -152,6 +169,7 @@ impl<'a> Pass<'a> {
             let file = file.display();
             tracing::warn!(%file, "a file is damaged; check the disk. docs/operate/recovery.md says how the next start repairs it");
             self.report.problems.push(format!("{file} is damaged, and only the next start can repair it"));
+            // The file may belong to the log. A durable store no longer needs the damaged entries.
             self.shared.core.enqueue([CoreInput::Work(Job::Persist { id: None })]);
             self.count(0, 1);
         }
@@ -173,7 +191,11 @@ impl<'a> Pass<'a> {
         let began = Instant::now();
         let mut damaged_at = began;
         while damaged_at.elapsed() < REPAIRED_AFTER && began.elapsed() < REPAIR_TIME_MAX {
-            if self.shared.damage.report().is_unrepaired || !self.pause(CHECK_REPAIR_EVERY) {
+            if self.shared.damage.report().is_unrepaired {
+                return;
+            }
+            let goes_on = self.pause(CHECK_REPAIR_EVERY);
+            if !goes_on {
                 return;
             }
             if self.shared.known_damage().is_some() {
@@ -190,17 +212,19 @@ impl<'a> Pass<'a> {
         self.report.findings += damaged;
         let Some(rate) = self.bytes_per_second else {
             self.shared.scrubs.publish(self.report.clone());
+            // A requested pass has no rate to keep, so this only looks for an interruption.
             return self.pause(Duration::ZERO);
         };
-        let allowed = Duration::from_secs_f64(self.report.read_bytes as f64 / rate as f64);
-        self.pause(allowed.saturating_sub(self.began.elapsed()))
+        let time_at_rate = Duration::from_secs_f64(self.report.read_bytes as f64 / rate as f64);
+        self.pause(time_at_rate.saturating_sub(self.began.elapsed()))
     }
 
     /// Waits, unless the pass is interrupted. Returns whether to go on.
     fn pause(&mut self, time: Duration) -> bool {
         let began = Instant::now();
         loop {
-            let gives_way = self.bytes_per_second.is_some() && self.shared.scrubs.is_wanted();
+            let is_regular = self.bytes_per_second.is_some();
+            let gives_way = is_regular && self.shared.scrubs.is_wanted();
             self.is_interrupted |= gives_way || has_ended(self.ended);
             let rest = time.saturating_sub(began.elapsed());
             if self.is_interrupted || rest.is_zero() {

@@ -12,8 +12,8 @@ pub fn update_delays(servers: u64, synchronous: bool) -> u64 {
 
 /// The share of acknowledged updates that an asynchronous primary loses if updates arrive evenly
 /// and its process is killed once in `period` seconds of service. A message takes `delay` seconds.
-/// Updates gather while the last batch is under way and acknowledged, so that a kill finds those of
-/// half a round trip on average.
+/// New updates wait at the primary until the previous batch is acknowledged, which takes a round
+/// trip. On average a kill comes in the middle of that wait, and so loses the updates of `delay`.
 pub fn lost_share(delay: f64, period: f64) -> f64 {
     delay / period
 }

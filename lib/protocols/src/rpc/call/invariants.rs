@@ -17,7 +17,9 @@ pub struct Executions {
     executed: BTreeMap<CallId, u64>,
     /// The newest incarnation of each client (second) that each server (first) has seen.
     heard: BTreeMap<(NodeId, NodeId), Incarnation>,
+    /// Whether *at most once* is also demanded of calls with [`Semantics::Maybe`].
     holds_maybe: bool,
+    /// Whether it is demanded of all calls.
     holds_all: bool,
 }
 
@@ -61,6 +63,7 @@ impl Executions {
             return Err(("at most once", sentence));
         }
 
+        // An exactly-once call is never an orphan, because the new incarnation still needs it.
         let newest = self.heard.get(&(server, call.activity.client));
         match newest {
             Some(newest) if *newest > call.activity.incarnation && semantics != Semantics::ExactlyOnce => {

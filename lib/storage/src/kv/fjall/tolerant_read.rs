@@ -15,12 +15,13 @@ pub const PIECE_BYTES: u64 = 1 << 20;
 pub struct Content {
     /// With zeros for what is missing or cannot be read.
     pub bytes: Vec<u8>,
-    /// The last error of the system. It may pass, and then these zeros are other bytes.
+    /// The last error of the system. If it is temporary, a later read finds data for the zeros.
     pub error: Option<io::Error>,
 }
 
 /// What was read into a buffer.
 struct Buffered {
+    /// Where the requested bytes are in the buffer.
     place: Range<usize>,
     error: Option<io::Error>,
 }
@@ -68,18 +69,19 @@ fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: boo
     // A direct read needs whole blocks, in memory with the same alignment.
     let skipped = part.start as usize % BLOCK_BYTES;
     let length = (part.end - part.start) as usize;
-    let whole = (skipped + length).next_multiple_of(BLOCK_BYTES);
-    if buffer.len() < whole + BLOCK_BYTES {
-        *buffer = vec![0; whole + BLOCK_BYTES];
+    let padded_length = (skipped + length).next_multiple_of(BLOCK_BYTES);
+    // One more block leaves room to begin at an aligned address.
+    if buffer.len() < padded_length + BLOCK_BYTES {
+        *buffer = vec![0; padded_length + BLOCK_BYTES];
     }
 
-    let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
+    let aligned_start = buffer.as_ptr().align_offset(BLOCK_BYTES);
     let mut options = File::options();
     if is_direct {
         request_direct(&mut options);
     }
 
-    let blocks = &mut buffer[aligned..][..whole];
+    let blocks = &mut buffer[aligned_start..][..padded_length];
     let error = match options.read(true).open(path) {
         Ok(file) => fill(&file, part.start - skipped as u64, blocks),
         Err(error) if is_unreadable(&error) => {
@@ -93,9 +95,11 @@ fn read_into(buffer: &mut Vec<u8>, path: &Path, part: Range<u64>, is_direct: boo
     if is_direct && error.as_ref().is_some_and(|error| error.kind() == io::ErrorKind::InvalidInput) {
         return read_into(buffer, path, part, false);
     }
-    Ok(Buffered { place: aligned + skipped..aligned + skipped + length, error })
+    let start = aligned_start + skipped;
+    Ok(Buffered { place: start..start + length, error })
 }
 
+/// Fills `blocks` from `offset` on, with zeros for what is unreadable or beyond the file's end.
 /// Returns the last error.
 fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> Option<io::Error> {
     let mut done = 0;
@@ -115,11 +119,12 @@ fn fill(file: &File, offset: u64, blocks: &mut [u8]) -> Option<io::Error> {
             }
             Ok(read) => done += read,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            // The file system may have no direct reads. The caller then tries an ordinary one.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                 blocks[done..].fill(0);
                 return Some(error);
             }
-            // A bad sector costs only its block.
+            // Go on block by block, so that a bad sector costs only its own block.
             Err(_) if piece > BLOCK_BYTES => piece = BLOCK_BYTES,
             Err(error) => {
                 let end = (done + 1).next_multiple_of(BLOCK_BYTES);
