@@ -185,3 +185,13 @@ fn a_replay_repeats_the_run_and_draws_it() {
     assert!(replayed.picture.lines().all(|line| line.len() <= 80), "{}", replayed.picture);
     assert!(replayed.picture.contains("violated") && replayed.picture.contains("legend"));
 }
+
+/// In this run the sweep takes steps of one change, and waits for many persists.
+#[test]
+fn a_slow_sweep_after_a_hold_is_no_fault() {
+    let hunt = Hunt { runs: 1, first: vec![1_799_466_621], twice: false, ..Hunt::default() };
+    let report = database().hunt(&hunt, &database().settings(), &mut |_, _| true).expect("plans can be run");
+    let found: Vec<_> = report.violations.iter().map(|run| &run.found).collect();
+    assert!(found.is_empty(), "{found:#?}");
+    assert_eq!(report.exercised.count("backup.holds ended"), 1);
+}

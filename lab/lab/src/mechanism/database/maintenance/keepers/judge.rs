@@ -1,6 +1,7 @@
 //! [`HistoryJudge`]: the checks of what the stores have of times, and of history for a backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 use synod_database::backup::Record;
@@ -29,8 +30,12 @@ pub struct HistoryJudge {
     marks: BTreeMap<u64, (NodeId, Vec<Mark>)>,
     /// The applied index at which each node was last checked.
     checked_at: BTreeMap<NodeId, u64>,
-    /// Since when a sound cluster has kept history for a writer that is gone.
+    /// Since when a sound cluster has kept history for a writer that is gone, without any progress.
     kept_since: Option<Duration>,
+    /// The obstacle to the release at the last check.
+    obstacle: Option<Obstacle>,
+    /// The members whose sweeps have advanced after the end of the hold.
+    sweeping: BTreeSet<NodeId>,
     /// The number of times that two replicas had marks at the same index.
     pub comparisons: u64,
     /// The number of reads of history that only the hold has kept.
@@ -45,6 +50,8 @@ impl HistoryJudge {
             marks: BTreeMap::new(),
             checked_at: BTreeMap::new(),
             kept_since: None,
+            obstacle: None,
+            sweeping: BTreeSet::new(),
             comparisons: 0,
             reads: 0,
         }
@@ -110,10 +117,19 @@ impl HistoryJudge {
         let is_able =
             survivors.iter().all(|&node| has_leader(node) && view.replica(node).is_some_and(is_sound));
         let obstacle = if is_able { obstacle_to_release(view, survivors, oracle) } else { None };
+        let former = std::mem::replace(&mut self.obstacle, obstacle);
         let Some(obstacle) = obstacle else {
             self.kept_since = None;
             return Ok(());
         };
+        if let Obstacle::History { node, oldest } = obstacle
+            && let Some(Obstacle::History { node: former_node, oldest: former_oldest }) = former
+            && node == former_node
+            && oldest > former_oldest
+        {
+            self.kept_since = None;
+            self.sweeping.insert(node);
+        }
 
         let since = *self.kept_since.get_or_insert(view.time());
         if view.time() < since + age_max + RELEASED_WITHIN {
@@ -121,6 +137,16 @@ impl HistoryJudge {
         }
         let sentence = format!("the cluster is sound and the writer is gone since {since:?}, and {obstacle}");
         Err(Violation::new(HOLD_ENDS, survivors.iter().copied(), sentence))
+    }
+
+    /// Whether the run has to go on, until the hold has ended and the sweep has followed. A sweep
+    /// with tiny steps waits for one persist after the other, so it only has to advance.
+    pub fn awaits_release(&self, view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> bool {
+        match obstacle_to_release(view, survivors, oracle) {
+            None => false,
+            Some(Obstacle::Hold { .. }) => true,
+            Some(Obstacle::History { node, .. }) => !self.sweeping.contains(&node),
+        }
     }
 
     fn check_marks(&mut self, node: NodeId, view: &View<MemorySnapshot>) -> Result<(), Violation> {
@@ -153,25 +179,40 @@ impl HistoryJudge {
     }
 }
 
-/// Says how a backup that lacks a revision still takes room in the stores, if it does.
-pub fn obstacle_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> Option<String> {
+/// How a backup that lacks a revision still takes room in the stores.
+#[derive(Clone, Copy)]
+enum Obstacle {
+    /// Its record holds the history after this revision.
+    Hold { saved: Revision },
+    /// The hold has ended, and a member still has compacted history from this revision on.
+    History { node: NodeId, oldest: Revision },
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::Hold { saved } => write!(f, "its backup holds the history after revision {saved}"),
+            Obstacle::History { node, oldest } => {
+                write!(f, "{node} keeps compacted history from revision {oldest}")
+            }
+        }
+    }
+}
+
+fn obstacle_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> Option<Obstacle> {
     let record = &oracle.backup.after(oracle.applied())?.record;
     if record.holds_history {
         let is_behind = record.saved < oracle.revision();
-        return is_behind.then(|| format!("its backup holds the history after revision {}", record.saved));
+        return is_behind.then_some(Obstacle::Hold { saved: record.saved });
     }
     for replica in survivors.iter().filter_map(|node| view.replica(*node)) {
         // With shards, copies and watches have holds too.
         if !is_sound(replica) || replica.is_divided() {
             continue;
         }
-        // A sweep with tiny steps waits for one persist after the other, which can take a minute.
-        if replica.is_compacting() {
-            continue;
-        }
         let oldest = replica.view().oldest_revision(&Span::ALL).expect(IN_MEMORY);
         if oldest < replica.compacted() {
-            return Some(format!("{} keeps compacted history from revision {oldest}", replica.node()));
+            return Some(Obstacle::History { node: replica.node(), oldest });
         }
     }
     None

@@ -190,7 +190,7 @@ impl Keepers {
 
     /// Whether the backup has yet to lose its hold.
     pub fn awaits_release(&self, view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> bool {
-        self.has_backup() && judge::obstacle_to_release(view, survivors, oracle).is_some()
+        self.has_backup() && self.judge.awaits_release(view, survivors, oracle)
     }
 
     /// Runs a member's review, if one is due.
