@@ -25,8 +25,10 @@ const WITH_FAULTS: &[(&str, &[&str])] = &[
             "at 1s pause n3 for 200ms",
         ],
     ),
-    ("multi-paxos", &["at 300ms kill n2 for 100ms", "at 500ms lose 30% n1 -> n2 for 300ms"]),
+    // Any node may lead, and followers send nothing to each other. So the block has both links.
+    ("multi-paxos", &["at 300ms kill n2 for 100ms", "at 500ms block n1 -> n2 n3 for 300ms"]),
     ("two-phase-commit", &["at 30ms kill n1 for 50ms"]),
+    ("two-phase-commit", &["at 0s lose 100% n1 -> n2 for 300ms"]),
     ("quorum", &["at 30ms kill n3 for 50ms", "at 20ms slow n1 -> n2 x20 for 100ms"]),
 ];
 
