@@ -183,6 +183,8 @@ pub const BUGS: &[(ShardFlaw, Planted)] = &[
             plan: |plan| {
                 // The operator of an even workload adds and removes members.
                 plan.workload &= !1;
+                // A removal leaves a shard with one copy for a while, whose holder must not die.
+                plan.leave_dead = 0;
                 divided(plan, 2);
                 repeat_fault(plan, ms(700), ms(1_000), FaultKind::Crash);
             },
