@@ -186,12 +186,13 @@ fn a_replay_repeats_the_run_and_draws_it() {
     assert!(replayed.picture.contains("violated") && replayed.picture.contains("legend"));
 }
 
-/// In this run the sweep takes steps of one change, and waits for many persists.
+/// In the first run the sweep after a hold takes steps of one change, and waits for many persists.
+/// In the second a store takes puts in the place of compacted history that a hold still keeps.
 #[test]
-fn a_slow_sweep_after_a_hold_is_no_fault() {
-    let hunt = Hunt { runs: 1, first: vec![1_799_466_621], twice: false, ..Hunt::default() };
+fn a_sweep_that_a_hold_has_delayed_is_no_fault() {
+    let hunt = Hunt { runs: 2, first: vec![1_799_466_621, 1_799_495_715], twice: false, ..Hunt::default() };
     let report = database().hunt(&hunt, &database().settings(), &mut |_, _| true).expect("plans can be run");
     let found: Vec<_> = report.violations.iter().map(|run| &run.found).collect();
     assert!(found.is_empty(), "{found:#?}");
-    assert_eq!(report.exercised.count("backup.holds ended"), 1);
+    assert!(report.exercised.count("backup.holds ended") > 2);
 }
