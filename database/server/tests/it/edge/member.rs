@@ -16,7 +16,16 @@ async fn members_and_status_are_reported() {
     let mut server = Server::start().await;
     let channel = server.channel().await;
     let mut cluster = ClusterClient::new(channel.clone());
-    let list = ok(cluster.member_list(pb::MemberListRequest { linearizable: true })).await;
+    // The member serves already while the entry with its client URLs is on its way.
+    let published = async {
+        loop {
+            let list = ok(cluster.member_list(pb::MemberListRequest { linearizable: true })).await;
+            if !list.members[0].client_ur_ls.is_empty() {
+                return list;
+            }
+        }
+    };
+    let list = tokio::time::timeout(std::time::Duration::from_secs(60), published).await.unwrap();
     assert_eq!(list.members[0].client_ur_ls, ["http://client-of-m0"]);
     assert_eq!(list.header.unwrap().revision, 0, "membership has no revision");
     assert_refused(cluster.member_add(pb::MemberAddRequest::default()).await, errors::BAD_MEMBER_URLS);
