@@ -1,4 +1,7 @@
 //! An exploration that reaches a bound reports that, and gives no verdict.
+//!
+//! The bound on memory applies to the whole process, so these tests have a program of their own.
+//! Beside other tests, the backtraces of planted bugs alone can fill the allowance.
 
 use synod_sim::explore::{Explore, Model, Property, Verdict, fingerprint};
 
