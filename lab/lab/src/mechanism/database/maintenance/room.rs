@@ -238,12 +238,14 @@ impl Room {
         let bytes = self.history.size(usage.revision, usage.compacted, |_| true).payload_bytes;
         let bytes = if sample.has_gaps { usage.bytes.min(bytes) } else { bytes };
         // Until the sweep has removed compacted history, new data may take its place in the quota.
-        let is_exact = sample.exact.is_some() && sample.swept >= usage.compacted;
+        // Even then the quota counts at least half of what the store has.
+        let quota = self.quota_bytes(node);
+        let bytes_max = if sample.swept >= usage.compacted { quota } else { quota.saturating_mul(2) };
         let reason = match sample.full.first() {
             Some(full) => format!("{full} has the alarm NOSPACE"),
             None if sample.is_disk_full() => "its disk is full".to_owned(),
-            None if is_exact && bytes + cost > self.quota_bytes(node) => {
-                format!("keys and values take {bytes} of its {} bytes", self.quota_bytes(node))
+            None if sample.exact.is_some() && bytes + cost > bytes_max => {
+                format!("keys and values take {bytes} of its {quota} bytes")
             }
             None => return Ok(()),
         };

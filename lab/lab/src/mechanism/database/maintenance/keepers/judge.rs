@@ -30,10 +30,9 @@ pub struct HistoryJudge {
     marks: BTreeMap<u64, (NodeId, Vec<Mark>)>,
     /// The applied index at which each node was last checked.
     checked_at: BTreeMap<NodeId, u64>,
-    /// Since when a sound cluster has kept history for a writer that is gone, without any progress.
-    kept_since: Option<Duration>,
-    /// The obstacle to the release at the last check.
-    obstacle: Option<Obstacle>,
+    /// The obstacles at the last check, each with the time since which it has stood in a sound
+    /// cluster. Any progress makes a new obstacle, with a new time.
+    obstacle_since: BTreeMap<Obstacle, Duration>,
     /// The members whose sweeps have advanced after the end of the hold.
     sweeping: BTreeSet<NodeId>,
     /// The number of times that two replicas had marks at the same index.
@@ -49,8 +48,7 @@ impl HistoryJudge {
             may_remove_marks,
             marks: BTreeMap::new(),
             checked_at: BTreeMap::new(),
-            kept_since: None,
-            obstacle: None,
+            obstacle_since: BTreeMap::new(),
             sweeping: BTreeSet::new(),
             comparisons: 0,
             reads: 0,
@@ -116,37 +114,36 @@ impl HistoryJudge {
         let has_leader = |node| view.node(node).is_some_and(|group| group.leader().is_some());
         let is_able =
             survivors.iter().all(|&node| has_leader(node) && view.replica(node).is_some_and(is_sound));
-        let obstacle = if is_able { obstacle_to_release(view, survivors, oracle) } else { None };
-        let former = std::mem::replace(&mut self.obstacle, obstacle);
-        let Some(obstacle) = obstacle else {
-            self.kept_since = None;
-            return Ok(());
-        };
-        if let Obstacle::History { node, oldest } = obstacle
-            && let Some(Obstacle::History { node: former_node, oldest: former_oldest }) = former
-            && node == former_node
-            && oldest > former_oldest
-        {
-            self.kept_since = None;
-            self.sweeping.insert(node);
-        }
+        let obstacles = if is_able { obstacles_to_release(view, survivors, oracle) } else { Vec::new() };
 
-        let since = *self.kept_since.get_or_insert(view.time());
-        if view.time() < since + age_max + RELEASED_WITHIN {
-            return Ok(());
+        let former = std::mem::take(&mut self.obstacle_since);
+        for obstacle in obstacles {
+            if let Obstacle::History { node, oldest } = obstacle
+                && former.keys().any(|former| former.is_history_before(node, oldest))
+            {
+                self.sweeping.insert(node);
+            }
+
+            let since = former.get(&obstacle).copied().unwrap_or(view.time());
+            if view.time() >= since + age_max + RELEASED_WITHIN {
+                let sentence =
+                    format!("the cluster is sound and the writer is gone since {since:?}, and {obstacle}");
+                return Err(Violation::new(HOLD_ENDS, survivors.iter().copied(), sentence));
+            }
+            self.obstacle_since.insert(obstacle, since);
         }
-        let sentence = format!("the cluster is sound and the writer is gone since {since:?}, and {obstacle}");
-        Err(Violation::new(HOLD_ENDS, survivors.iter().copied(), sentence))
+        Ok(())
     }
 
-    /// Whether the run has to go on, until the hold has ended and the sweep has followed. A sweep
-    /// with tiny steps waits for one persist after the other, so it only has to advance.
+    /// Whether the run has to go on, until the hold has ended and each member's sweep has followed.
+    /// A sweep with tiny steps waits for one persist after the other, so it need only be under way.
     pub fn awaits_release(&self, view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> bool {
-        match obstacle_to_release(view, survivors, oracle) {
-            None => false,
-            Some(Obstacle::Hold { .. }) => true,
-            Some(Obstacle::History { node, .. }) => !self.sweeping.contains(&node),
-        }
+        let is_under_way =
+            |node| self.sweeping.contains(&node) && view.replica(node).is_some_and(Replica::is_compacting);
+        obstacles_to_release(view, survivors, oracle).into_iter().any(|obstacle| match obstacle {
+            Obstacle::Hold { .. } => true,
+            Obstacle::History { node, .. } => !is_under_way(node),
+        })
     }
 
     fn check_marks(&mut self, node: NodeId, view: &View<MemorySnapshot>) -> Result<(), Violation> {
@@ -180,12 +177,19 @@ impl HistoryJudge {
 }
 
 /// How a backup that lacks a revision still takes room in the stores.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Obstacle {
     /// Its record holds the history after this revision.
     Hold { saved: Revision },
     /// The hold has ended, and a member still has compacted history from this revision on.
     History { node: NodeId, oldest: Revision },
+}
+
+impl Obstacle {
+    /// Whether this is history that `member` keeps from before `revision`.
+    fn is_history_before(self, member: NodeId, revision: Revision) -> bool {
+        matches!(self, Obstacle::History { node, oldest } if node == member && oldest < revision)
+    }
 }
 
 impl fmt::Display for Obstacle {
@@ -199,11 +203,14 @@ impl fmt::Display for Obstacle {
     }
 }
 
-fn obstacle_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> Option<Obstacle> {
-    let record = &oracle.backup.after(oracle.applied())?.record;
-    if record.holds_history {
-        let is_behind = record.saved < oracle.revision();
-        return is_behind.then_some(Obstacle::Hold { saved: record.saved });
+fn obstacles_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) -> Vec<Obstacle> {
+    let mut obstacles = Vec::new();
+    let Some(backup) = oracle.backup.after(oracle.applied()) else { return obstacles };
+    if backup.record.holds_history {
+        if backup.record.saved < oracle.revision() {
+            obstacles.push(Obstacle::Hold { saved: backup.record.saved });
+        }
+        return obstacles;
     }
     for replica in survivors.iter().filter_map(|node| view.replica(*node)) {
         // With shards, copies and watches have holds too.
@@ -212,10 +219,10 @@ fn obstacle_to_release(view: &dyn Nodes, survivors: &[NodeId], oracle: &Oracle) 
         }
         let oldest = replica.view().oldest_revision(&Span::ALL).expect(IN_MEMORY);
         if oldest < replica.compacted() {
-            return Some(Obstacle::History { node: replica.node(), oldest });
+            obstacles.push(Obstacle::History { node: replica.node(), oldest });
         }
     }
-    None
+    obstacles
 }
 
 /// Reads the changes from a revision on as a backup does, and compares them with the oracle's.
