@@ -1,4 +1,6 @@
-//! Reads the files of a backup, for callers that block.
+//! Reads the files of a backup: fetches them from the target, decrypts them, and decodes the
+//! pieces. The target's calls are `async`, but the commands that read a backup block. So an
+//! `Archive` has a runtime of its own.
 
 use std::fs::File as LocalFile;
 use std::io::{self, Read, Write as _};
@@ -17,11 +19,12 @@ use crate::encryption::Identities;
 use crate::piece;
 use crate::target::Target;
 
-/// The pieces that are fetched ahead.
+/// The number of pieces that are fetched at once, ahead of the reader.
 const PIECES_AHEAD: usize = 8;
-/// A snapshot is fetched in parts of this size, each of which can be repeated.
+/// A snapshot is fetched in parts of this size, so that a failed request repeats only one part.
 const PART_BYTES: u64 = 16 << 20;
 
+/// A target, with the private keys for its files.
 pub struct Archive {
     pub target: Target,
     identities: Arc<Identities>,
@@ -30,9 +33,11 @@ pub struct Archive {
 
 /// Why a piece was not read.
 pub enum Unread {
-    /// It may have been merged since the listing.
+    /// The file is gone. The writer may have merged it into a larger piece since the listing.
     Missing,
+    /// The file cannot be decoded or decrypted, perhaps for lack of its key. The text says why.
     Damaged(String),
+    /// The target or this program has failed, which says nothing about the file.
     Failed(Failure),
 }
 
@@ -49,7 +54,8 @@ impl Unread {
 /// Why a snapshot was not fetched.
 pub enum Unfetched {
     Damaged(Failure),
-    /// No private key fits, or the store does not hand it out, as from a class for archives.
+    /// No private key fits, or the target does not hand the file out, as with S3's storage classes
+    /// for archives. Another snapshot may still be readable.
     Withheld(Failure),
     Failed(Failure),
 }
@@ -65,7 +71,7 @@ impl Archive {
         })
     }
 
-    /// Fails if there is none with a snapshot.
+    /// Lists the target's lines. Fails if none of them has a snapshot.
     pub fn lines(&self) -> Result<Vec<Line>, Failure> {
         let lines = self.runtime.block_on(self.target.settled_lines())?;
         if lines.iter().all(|line| line.snapshots.is_empty()) {
@@ -89,7 +95,8 @@ impl Archive {
         })
     }
 
-    /// The words for each part that a snapshot lacks, from its `list`.
+    /// Reads the `list` of the keys that a snapshot lacks, as one phrase for each missing part. If
+    /// the list cannot be read, the result is a single phrase that says so.
     pub fn lacks(&self, list: &File) -> Vec<String> {
         let mut download = Download { archive: self, file: list, at: 0, part: Bytes::new() };
         let mut text = String::new();
@@ -104,7 +111,8 @@ impl Archive {
         }
     }
 
-    /// The path of a plain snapshot file. Unless the target has one, it is made in `scratch`.
+    /// The path of a local, unencrypted file with the snapshot. Unless the target has such a file,
+    /// it is made in `scratch`.
     pub fn snapshot(&self, file: &File, scratch: &Path) -> Result<PathBuf, Unfetched> {
         if !file.is_encrypted()
             && let Some(directory) = self.target.directory()
@@ -131,6 +139,8 @@ impl Archive {
         } else {
             io::copy(&mut download, &mut out)
         };
+        // `PermissionDenied` is how `Identities::open` says that no key fits, and `NotFound` is how
+        // `Download` says that the target lacks or refuses this file.
         copied.map(|_| path).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
                 Unfetched::Damaged(damaged_snapshot(file, &error))
@@ -163,6 +173,7 @@ fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<
         let mut plain = Vec::new();
         match identities.open(&bytes[..]).and_then(|mut reader| reader.read_to_end(&mut plain)) {
             Ok(_) => bytes = plain.into(),
+            // No private key fits. A damaged header would look just like that.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(Unread::Damaged(format!("{error}, or else its header has changed")));
             }
@@ -172,12 +183,13 @@ fn decode(file: &File, mut bytes: Bytes, identities: &Identities) -> Result<Vec<
     piece::decode(&file.path, &bytes).map_err(|problem| Unread::Damaged(problem.to_owned()))
 }
 
+/// A blocking reader of a file in the target, which fetches one part at a time.
 struct Download<'a> {
     archive: &'a Archive,
     file: &'a File,
     /// The offset of the next part to fetch.
     at: u64,
-    /// What is left of the last part.
+    /// The unread rest of the part that was fetched last.
     part: Bytes,
 }
 

@@ -17,6 +17,13 @@
 //! Times are in milliseconds since 1970. An encrypted file has the suffix `.age`. Pieces may
 //! overlap, because small ones are merged, and because a write that seems to have failed is
 //! repeated.
+//!
+//! The five kinds of names below `snapshot` each say something about the snapshot with the same
+//! revision, index and time. Everything here follows from a listing of the target, and no file is
+//! read.
+//!
+//! A snapshot is *complete* if it lacks no keys, and *whole* if it still has the size that was
+//! noted for it and is not known to be damaged. A *rank* is an index into a line's snapshots.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,16 +44,19 @@ pub struct Position {
 }
 
 impl Position {
+    /// Whether this position is at or after `other`, both in its revision and in its index.
     pub fn covers(self, other: Position) -> bool {
         self.revision >= other.revision && self.index >= other.index
     }
 
+    /// The earliest position that covers both.
     pub fn join(self, other: Position) -> Position {
         Position { revision: self.revision.max(other.revision), index: self.index.max(other.index) }
     }
 }
 
-/// A snapshot or a piece.
+/// A snapshot or a piece. A note and a list of lacking keys have the position and the time of their
+/// snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct File {
     /// Its path within the target.
@@ -54,9 +64,11 @@ pub struct File {
     pub bytes: u64,
     /// Where a piece begins. For a snapshot it equals `to`.
     pub from: Position,
-    /// A snapshot's own index may be higher.
+    /// Where a piece ends, or the position of a snapshot. The index in a snapshot's name is read
+    /// before the snapshot is taken, so its content may have a higher one.
     pub to: Position,
-    /// A snapshot has nothing that is later. Up to this time, no revision is later than a piece.
+    /// A snapshot has no change from after this time. For a piece, the cluster had no revision
+    /// after `to` up to this time.
     pub millis: u64,
 }
 
@@ -77,32 +89,41 @@ pub struct Hash {
 /// What a writer must not forget at a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Settings {
-    /// The highest one counts.
+    /// Files never change, so new settings get a new file. The one with the highest serial counts.
     pub serial: u64,
+    /// How far back a restore must reach (`--keep`).
     pub keep_millis: u64,
     /// The fingerprint of the public keys; 0 without encryption.
     pub keys: u64,
-    /// The index from which all files have these keys.
+    /// The index of the log from which on all files are encrypted for these keys.
     pub keys_since: u64,
     /// When the line began. Pruning removes the files that would show it.
     pub began_millis: u64,
-    /// Whether its writer goes on beside an earlier line that grows.
+    /// Whether the writer goes on although another cluster still writes an earlier line of the
+    /// target.
     pub is_shared: bool,
 }
 
 /// An empty file that says something about a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
+    /// The snapshot had this many bytes when it was written or verified.
     Size(u64),
+    /// The snapshot cannot be read, has changed its size, or does not give the cluster's hash.
     Damaged,
+    /// A piece between this snapshot and the next one is damaged.
     Broken,
+    /// An operator has asked the writer for a newer snapshot.
     Renew,
 }
 
-/// The history of one cluster, until it is restored or loses revisions. All lists ascend.
+/// The history of one cluster, until it is restored or loses revisions. All lists but `lacks` and
+/// `notes` are sorted in ascending order.
 #[derive(Clone, Debug, Default)]
 pub struct Line {
+    /// The number by which operators name the line. A new line gets the next one.
     pub number: u64,
+    /// A random id, which the cluster's record of the backup has too.
     pub id: u64,
     pub snapshots: Vec<File>,
     /// The lists of what incomplete snapshots lack. Each is stored before its snapshot.
@@ -112,7 +133,7 @@ pub struct Line {
     /// The times of successful verifications.
     pub verified: Vec<u64>,
     pub notes: Vec<(Note, File)>,
-    /// Lines of 0.1.4 have none.
+    /// Every version of the settings. Lines that Synod 0.1.4 has written have none.
     pub all_settings: Vec<Settings>,
 }
 
@@ -120,10 +141,11 @@ pub struct Line {
 #[derive(Debug)]
 pub struct Chain<'l> {
     pub pieces: Vec<&'l File>,
+    /// The position that the pieces lead to.
     pub end: Position,
-    /// The time up to which it is complete.
+    /// The time up to which the chain has all changes.
     pub millis: u64,
-    /// The first piece after a gap.
+    /// The first piece after the gap that ends the chain; `None` if no piece follows.
     pub beyond: Option<&'l File>,
 }
 
@@ -138,6 +160,7 @@ pub fn lines(files: impl IntoIterator<Item = (String, u64)>) -> Vec<Line> {
     }
     for line in lines.values_mut() {
         line.snapshots.sort_by_key(|file| (file.to, file.millis));
+        // A merged piece comes before the small ones that it replaces, so that a chain prefers it.
         line.pieces.sort_by_key(|file| (file.from, Reverse(file.to), file.millis));
         line.hashes.sort_unstable();
         line.verified.sort_unstable();
@@ -241,6 +264,7 @@ impl Line {
         }
     }
 
+    /// The notes about the snapshot with this position and time.
     fn notes_of(&self, at: Position, millis: u64) -> impl Iterator<Item = &(Note, File)> {
         self.notes.iter().filter(move |(_, file)| file.to == at && file.millis == millis)
     }
@@ -260,18 +284,18 @@ impl Line {
             || self.notes_of(snapshot.to, snapshot.millis).any(|(note, _)| shows_damage(*note))
     }
 
-    /// Whether other files may be deleted on its strength. Snapshots of 0.1.4 have no known size
-    /// until they are verified.
+    /// Whether the snapshot has its noted size and no known damage, so that the files which it
+    /// replaces may be deleted. Snapshots of 0.1.4 have no noted size until they are verified.
     pub fn is_whole(&self, snapshot: &File) -> bool {
         self.has_note(snapshot, Note::Size(snapshot.bytes)) && !self.is_damaged(snapshot)
     }
 
-    /// Whether a newer snapshot than this one was asked for.
+    /// Whether an operator has asked for a newer snapshot than the one with this position and time.
     pub fn wants_successor(&self, at: Position, millis: u64) -> bool {
         self.notes_of(at, millis).any(|(note, _)| *note == Note::Renew)
     }
 
-    /// The time at which it began, as far as that is known; 0 if it is not.
+    /// The time at which the line began, as far as that is known; 0 if it is not.
     pub fn began_millis(&self) -> u64 {
         let stored = self.settings().map(|settings| settings.began_millis);
         stored.into_iter().chain(self.snapshots.first().map(|file| file.millis)).min().unwrap_or(0)
@@ -290,7 +314,7 @@ impl Line {
         )
     }
 
-    /// Whether its last writer has encrypted.
+    /// Whether the line's last writer has encrypted its files.
     pub fn is_encrypted(&self) -> bool {
         match self.pieces.iter().max_by_key(|piece| piece.to).or(self.snapshots.last()) {
             Some(file) => file.is_encrypted(),
@@ -298,17 +322,20 @@ impl Line {
         }
     }
 
-    /// Whether its last writer is known to have used the keys with this fingerprint.
+    /// Whether the last writer is known to have used the public keys with this fingerprint, or no
+    /// encryption if it is 0.
     pub fn is_sealed_with(&self, keys: u64) -> bool {
         self.settings().unwrap_or_default().keys == keys && self.is_encrypted() == (keys != 0)
     }
 
-    /// Whether the keys have changed since a snapshot.
+    /// Whether the public keys have changed since a snapshot was taken.
     pub fn has_earlier_keys(&self, snapshot: &File) -> bool {
         snapshot.to.index < self.settings().unwrap_or_default().keys_since
     }
 
-    /// The newest snapshot, if these keys alone restore it and all later changes.
+    /// The newest snapshot, if a writer with the fingerprint `keys` can build on it. The snapshot
+    /// and all later pieces must be encrypted for those public keys, and have no known damage or
+    /// gap.
     pub fn base(&self, keys: u64) -> Option<&File> {
         let newest = self.snapshots.last()?;
         let has_keys = self.is_sealed_with(keys)
@@ -320,7 +347,7 @@ impl Line {
         (has_keys && is_sound).then_some(newest)
     }
 
-    /// The newest snapshot that `fits`, has all keys, and is not known to be damaged.
+    /// The rank of the newest snapshot that `fits`, is complete, and is not known to be damaged.
     pub fn last_complete(&self, fits: impl Fn(&File) -> bool) -> Option<usize> {
         self.snapshots
             .iter()
@@ -341,7 +368,8 @@ impl Line {
         format!("{}/verified-{millis}", self.folder())
     }
 
-    /// The pieces after a position that was reached at a time.
+    /// The pieces that lead on from `start`, up to the first gap. `millis` is the time of `start`.
+    /// Callers that do not need the chain's time pass 0.
     pub fn chain(&self, start: Position, millis: u64) -> Chain<'_> {
         let mut chain = Chain { pieces: Vec::new(), end: start, millis, beyond: None };
         for piece in &self.pieces {
@@ -376,16 +404,20 @@ impl Line {
         distinct
     }
 
-    /// The ranges that can be restored, each with its first snapshot.
+    /// The stretches of the line in which every moment can be restored, each as its first snapshot
+    /// and the chain from there.
     pub fn ranges(&self) -> Vec<(&File, Chain<'_>)> {
         let mut ranges: Vec<(&File, Chain<'_>)> = Vec::new();
         for snapshot in &self.snapshots {
             match ranges.last_mut() {
+                // The last stretch runs to the end of the line, and has this snapshot's revision. A
+                // snapshot at its very end can still extend its time.
                 Some((_, chain)) if chain.end.revision >= snapshot.to.revision && chain.beyond.is_none() => {
                     if snapshot.to.revision == chain.end.revision {
                         chain.millis = chain.millis.max(snapshot.millis);
                     }
                 }
+                // The last stretch ends at a gap, but only after this snapshot.
                 Some((_, chain)) if chain.end.covers(snapshot.to) => {}
                 _ => ranges.push((snapshot, self.chain(snapshot.to, snapshot.millis))),
             }
@@ -393,7 +425,8 @@ impl Line {
         ranges
     }
 
-    /// The time of its newest file. An earlier one may have a later time, from a wrong clock.
+    /// The time of the file with the highest position; 0 without files. An earlier file may have a
+    /// later time, from a wrong clock.
     pub fn millis(&self) -> u64 {
         let files = self.snapshots.iter().chain(&self.pieces);
         files.max_by_key(|file| (file.to, file.millis)).map_or(0, |file| file.millis)
@@ -428,8 +461,9 @@ impl Line {
             .collect()
     }
 
-    /// The files that no restore to the time `since` or a later one needs. Snapshots come first, so
-    /// that an interrupted removal leaves no gap.
+    /// The paths of the files that no restore to the time `since` or a later one needs. `now` shows
+    /// which files are dated in the future. Snapshots come first, so that an interrupted removal
+    /// leaves no gap.
     pub fn expired(&self, since: u64, now: u64) -> Vec<String> {
         // A snapshot that is dated too early must not take recent ones with it, and a file from the
         // future must not stay for ever.
@@ -453,18 +487,21 @@ impl Line {
         let pieces = pieces.iter().filter(|file| base.covers(file.to) && !is_recent(file));
         let hashes = self.hashes.iter().filter(|hash| hash.revision < base.revision);
         let hashes = hashes.map(|hash| self.hash_path(*hash));
+        // Only the newest verification stays.
         let verified = self.verified.iter().rev().skip(1).map(|millis| self.verified_path(*millis));
 
         let files = snapshots.iter().chain(lacks).chain(notes).chain(pieces);
         files.map(|file| file.path.clone()).chain(hashes).chain(verified).collect()
     }
 
-    /// The rank of the first snapshot that stays, if one `is_usable` in the place of earlier ones.
+    /// The rank of the oldest snapshot that must stay. `is_usable` says whether a snapshot may take
+    /// the place of the earlier ones. `None` if no snapshot may, so that all stay.
     fn oldest_needed(&self, is_usable: impl Fn(&File) -> bool) -> Option<usize> {
         if let Some(rank) = self.last_complete(&is_usable) {
             return Some(rank);
         }
-        // Even a damaged snapshot may be the last copy of what the later ones lack.
+        // Every usable snapshot lacks keys. So the first complete one before them stays even if it
+        // is damaged, because it may be the last copy of those keys.
         let usable = self.snapshots.iter().rposition(is_usable)?;
         let complete = self.snapshots[..usable].iter().position(|file| self.lacks_of(file).is_none());
         Some(complete.unwrap_or(usable))

@@ -1,4 +1,5 @@
-//! The calls of the service Backup.
+//! The calls of the cluster's gRPC service `Backup`, which gives out frames and times, and keeps a
+//! record of each backup's progress.
 
 use std::time::Duration;
 
@@ -14,22 +15,24 @@ use synod_database::times::Mark;
 /// A member may have to write out a large deletion before it can send it.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(330);
 
+/// Decodes the bytes in an answer. Bytes that cannot be decoded are taken for a newer format.
 pub fn decoded<T: Codec>(bytes: Bytes) -> Result<T, Failure> {
     T::from_bytes(bytes)
         .ok_or_else(|| Failure::usage("the cluster runs a later version: upgrade this program"))
 }
 
+/// Replaces the error of a server that lacks the service by one that names the version needed.
 fn explained(failure: Failure) -> Failure {
     let text = "a continuous backup needs Synod 0.1.4 or later on all members";
     if is_unknown_service(&failure) { Failure::refused(text) } else { failure }
 }
 
-/// One endpoint. After a restore or a forced start, the endpoints may belong to two clusters, so
-/// the proof of a history must come from the same one as the data.
+/// A connection to one endpoint. After a restore or a forced start, the endpoints may belong to two
+/// clusters. So the record that proves a history must come from the same endpoint as the data.
 pub struct Member {
     /// As the user wrote it.
     pub endpoint: String,
-    /// It calls no other endpoint.
+    /// A client that calls only this endpoint.
     pub client: Client,
     pub channel: Channel,
 }
@@ -43,7 +46,8 @@ impl Member {
     }
 }
 
-/// Asks for a frame without changes, which tells only where the cluster is.
+/// The request for a frame without changes or marks, which tells only the member's present
+/// revision, index and time.
 pub const PRESENT: Wanted = Wanted { after: None, marked: i64::MAX, users: None, lists_leases: false };
 
 pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
@@ -56,14 +60,15 @@ pub async fn frame(client: &Client, wanted: &Wanted) -> Result<Frame, Failure> {
     decoded(response.frame)
 }
 
-/// The [`PRESENT`] of the member at this connection.
+/// The answer to [`PRESENT`] from the member at this connection.
 pub async fn present(channel: Channel) -> Result<Frame, Failure> {
     let answer = client::backup(channel).frame(FrameRequest { wanted: PRESENT.to_bytes() }).await;
     let response = answer.map_err(|status| client::failure_of(&status))?;
     decoded(response.into_inner().frame)
 }
 
-/// The records after a change, each with the age of its backup in seconds.
+/// Makes the `change`, if there is one. Returns the records, each with the age of its backup in
+/// seconds.
 pub async fn records(client: &Client, change: Option<RecordChange>) -> Result<Vec<(Record, f64)>, Failure> {
     let request = RecordsRequest { change: change.map(|it| it.to_bytes()).unwrap_or_default() };
     let answer = call!(client, Allowed, backup.records(request)).await.map_err(explained)?;
@@ -88,7 +93,9 @@ pub struct Times {
     pub member_millis: u64,
 }
 
+/// Asks for the cluster's newest mark, and for a member's present time.
 pub async fn times(client: &Client) -> Result<Times, Failure> {
+    // Every mark is before these limits, so the answer's `early` mark is the newest one.
     let request = TimeRequest { millis: u64::MAX, revision: i64::MAX };
     let answer = call!(client, Allowed, backup.time(request)).await.map_err(explained)?;
     Ok(Times {

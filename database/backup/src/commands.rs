@@ -1,4 +1,5 @@
-//! `synod backup`: its arguments, and the commands that only report.
+//! `synod backup`: its subcommands and their dispatch. The two small ones, `list` and `snapshot`,
+//! are implemented here.
 
 use std::path::{Path, PathBuf};
 
@@ -101,7 +102,8 @@ fn list(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     Ok(Exit::Fine)
 }
 
-/// Leaves a note for the writer of each line that may have one.
+/// Leaves a request for a new snapshot in each line that may still have a writer. The writer finds
+/// it in its next listing of the target.
 fn ask_for_snapshot(target: &Path, is_json: bool) -> Result<Exit, Failure> {
     let archive = Archive::open(target, &[])?;
     let lines = Selection::default().among(archive.lines()?)?;

@@ -11,8 +11,10 @@ use synod_cli_support::{Failure, input};
 use xxhash_rust::xxh3::xxh3_64;
 
 const IDENTITY_BYTES_MAX: u64 = 1 << 20;
+/// The error if no private key fits. `verify.rs` recognizes that case by this text.
 pub const NO_KEY: &str = "it is encrypted: give --identity with a file that has its private key";
 
+/// A public key for which files are encrypted.
 pub type Recipient = Box<dyn age::Recipient>;
 
 /// Reads the value of `--encrypt-to`. The error does not repeat it, since it may be a private key.
@@ -46,10 +48,11 @@ pub fn fingerprint(texts: &[String]) -> u64 {
     }
     let keys = BTreeSet::from_iter(texts.iter().map(|text| text.trim().to_lowercase()));
     let hash = xxh3_64(String::from_iter(keys).as_bytes());
-    // The numbers in names have 62 bits.
+    // The numbers in the names of files have 62 bits, and 0 is taken.
     (hash >> 2).max(1)
 }
 
+/// The output of age's writer. The writer owns one clone, and the `Sealer` drains another.
 #[derive(Clone, Default)]
 struct Buffer(Rc<RefCell<Vec<u8>>>);
 
@@ -78,6 +81,7 @@ pub struct Sealer {
     out: Buffer,
 }
 
+/// Why encryption cannot fail. `recipients` has refused a mix of post-quantum and classic keys.
 const IN_MEMORY: &str = "the keys are of one kind, and the output is in memory";
 
 impl Sealer {
@@ -92,14 +96,14 @@ impl Sealer {
         Sealer { writer: Some(writer), out }
     }
 
-    /// The next bytes of the file.
+    /// Takes more plain bytes, and returns the next bytes of the file, which may be none yet.
     pub fn add(&mut self, bytes: &[u8]) -> Vec<u8> {
         let Some(writer) = &mut self.writer else { return bytes.to_vec() };
         writer.write_all(bytes).expect(IN_MEMORY);
         self.out.take()
     }
 
-    /// Its last bytes.
+    /// Returns the last bytes of the file.
     pub fn finish(self) -> Vec<u8> {
         if let Some(writer) = self.writer {
             writer.finish().expect(IN_MEMORY);
@@ -136,7 +140,7 @@ impl Identities {
         Ok(Identities(all))
     }
 
-    /// Fails with `PermissionDenied` if no key fits.
+    /// A reader that decrypts `file`. Fails with `PermissionDenied` if no key fits.
     pub fn open<R: Read>(&self, file: R) -> io::Result<impl Read + use<R>> {
         let keys = self.0.iter().map(|key| &**key as &dyn age::Identity);
         age::Decryptor::new(file).and_then(|file| file.decrypt(keys)).map_err(|error| match error {

@@ -1,5 +1,4 @@
-//! Prints the results of commands without a queue, so that they come before a question. It also
-//! has the words for times.
+//! Prints the results of commands, and puts times into words.
 
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -7,7 +6,7 @@ use std::time::Duration;
 use synod_cli_support::Failure;
 use synod_client::moment::{format_time, now_millis, period_words};
 
-/// Writes at once, because a question or long work may follow.
+/// Writes to standard output and flushes it, because a question or long work may follow.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;

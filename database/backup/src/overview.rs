@@ -28,7 +28,8 @@ pub fn describe(line: &Line) -> String {
     );
 
     for (first, chain) in line.ranges() {
-        // The times are rounded inwards, so that each can be given to a restore.
+        // Times are shown in whole seconds. They are rounded inwards, the first up and the last
+        // down, so that each can be given to a restore.
         let from = format_time(first.millis.next_multiple_of(1_000).min(chain.millis));
         let to = format_time(chain.millis);
         let revisions = format!("revisions {} to {}", first.to.revision, chain.end.revision);

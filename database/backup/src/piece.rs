@@ -9,18 +9,19 @@ use synod_database::codec::Codec;
 
 /// The number is the version of the format.
 const HEADER: &[u8] = b"synod changes 1\n";
-/// No input of LZ4 is smaller than its output by a higher factor.
+/// LZ4 cannot compress by a higher factor, so a piece that claims more is invalid.
 const RATIO_MAX: usize = 256;
 
 fn checksum(path: &str, content: &[u8]) -> digest::Digest {
     let mut digest = digest::Context::new(&digest::SHA256);
-    // A piece stays the same if it is decrypted by hand.
+    // Without the suffix, the checksum still fits after the file was decrypted by hand.
     digest.update(path.trim_end_matches(".age").as_bytes());
     digest.update(content);
     digest.finish()
 }
 
-/// `frames` are encoded ones, one after the other.
+/// The content of the piece at `path`, before any encryption. `frames` has the encoded frames, one
+/// after the other.
 pub fn encode(path: &str, frames: &[u8]) -> Vec<u8> {
     let mut out = [HEADER, &lz4_flex::block::compress_prepend_size(frames)].concat();
     out.extend_from_slice(checksum(path, &out).as_ref());

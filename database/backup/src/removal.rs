@@ -14,7 +14,8 @@ use crate::output::{print, time_and_age};
 use crate::overview::describe;
 use crate::target::Proof;
 
-/// A writer stores a piece each minute, also for an idle cluster.
+/// A line counts as ended when its newest file is this old. A running writer stores a piece each
+/// minute, also for an idle cluster.
 const SILENCE_MILLIS_MIN: u64 = 600_000;
 
 #[derive(Debug, clap::Args)]
@@ -73,7 +74,8 @@ fn preview(lines: &[Line], line: &Line) -> String {
     text
 }
 
-/// The line with a number, if it has ended and is not the last copy.
+/// The line with this number, and the proof that allows its deletion. Fails if the line may still
+/// be written, or if no other line has a complete and whole snapshot.
 fn check(lines: &[Line], number: u64, now: u64) -> Result<(&Line, Proof), Failure> {
     let line = match Vec::from_iter(lines.iter().filter(|line| line.number == number))[..] {
         [line] => line,

@@ -9,10 +9,10 @@ use synod_cli_support::{Exit, Failure, Signals, note};
 use tempfile::TempDir;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Work that still runs may create a file while its directory is being removed.
+/// The attempts to remove a directory. One can fail because work that still runs creates a file.
 const REMOVALS_MAX: usize = 10;
 
-/// The newest directory. The earlier ones are gone.
+/// The directory that a signal removes. The program has only one at a time.
 static NEWEST: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Makes a directory below `parent`, which the user has named in `--directory`.
@@ -47,11 +47,12 @@ pub fn remove_at_signal(directory: &Path) {
     *newest() = Some(directory.to_owned());
 }
 
-/// Under `nohup` the program ignores SIGHUP, which is the lowest bit, and must go on doing so.
+/// Whether SIGHUP ends the program. Under `nohup` it is ignored, and must stay so.
 fn heeds_hangups() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    // SIGHUP is the lowest bit in the mask of ignored signals.
     ignored.is_none_or(|signals| signals & 1 == 0)
 }
 

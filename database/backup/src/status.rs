@@ -15,11 +15,12 @@ use crate::output::{print, time_and_age};
 struct Backup {
     record: Record,
     age_seconds: f64,
-    /// `None` if the member or the writer is of an earlier version.
+    /// The writer's last report; `None` if it has made none, or if the member or the writer is of
+    /// an earlier version.
     writer: Option<Writer>,
 }
 
-/// Shows the cluster's backups, after it has forgotten one.
+/// Shows the cluster's backups. If `forgotten` names a target, its record is removed first.
 pub async fn run(client: &Client, forgotten: Option<&str>, is_json: bool) -> Result<Exit, Failure> {
     let mut records = cluster::records(client, None).await?;
     if let Some(name) = forgotten {
@@ -32,9 +33,10 @@ pub async fn run(client: &Client, forgotten: Option<&str>, is_json: bool) -> Res
         records = cluster::records(client, Some(RecordChange::Forget(record.line))).await?;
     }
 
+    // A restored cluster inherits the records of the cluster from which it was restored.
     let inherited = records.extract_if(.., |(record, _)| record.is_inherited());
     let mut inherited = Vec::from_iter(inherited.map(|(record, _)| record.target));
-    // A restored cluster may well have moved on to another target.
+    // They are shown only until it has a backup of its own, which may well be in another target.
     if !records.is_empty() {
         inherited.clear();
     }

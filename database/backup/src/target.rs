@@ -16,6 +16,7 @@ use synod_cli_support::Failure;
 use crate::catalogue::{self, Line};
 use crate::s3::{self, Bucket};
 
+/// An open target. Paths of files are relative to it, and begin with the folder of their line.
 #[derive(Clone)]
 pub struct Target {
     medium: Arc<Medium>,
@@ -28,13 +29,13 @@ pub struct Target {
 enum Medium {
     Directory {
         path: PathBuf,
-        /// The file system on which it was opened.
+        /// The device number of the file system on which it was opened.
         device: u64,
         store: Arc<LocalFileSystem>,
     },
     Bucket {
         bucket: Box<Bucket>,
-        /// Whether the server has turned out to need them.
+        /// Whether uploads carry checksums. It is set once the server has turned out to need them.
         sends_checksums: AtomicBool,
     },
 }
@@ -51,7 +52,9 @@ pub enum Proof {
 }
 
 impl Proof {
+    /// Whether this proof allows the deletion of `path`.
     fn covers(&self, path: &str) -> bool {
+        // Whether `path` is in the folder of the same line as the file that is kept.
         let is_beside = |kept: &str| kept.split('/').next() == path.split('/').next();
         match self {
             Proof::MergedInto(piece) => path != piece && is_beside(piece) && path.contains("/changes-"),
@@ -127,13 +130,15 @@ impl Target {
         Failure::unreachable(format!("{}: {}", self.name, s3::explain(&error)))
     }
 
-    /// The lines of one listing. It may miss both a merged piece and those that it replaces.
+    /// The lines according to one listing. While the writer merges pieces, a listing may miss both
+    /// the merged piece and those that it replaces, and so show a false gap.
     pub async fn lines(&self) -> Result<Vec<Line>, Failure> {
         Ok(catalogue::lines(self.list().await?))
     }
 
-    /// The lines without such a false gap. A merged piece is stored before the others are deleted,
-    /// so a second listing has it. The lines may also have pieces that are gone.
+    /// The lines without false gaps, from two listings. A merged piece is stored before the small
+    /// ones are deleted, so the second listing has it. The lines may also have pieces that are
+    /// gone.
     pub async fn settled_lines(&self) -> Result<Vec<Line>, Failure> {
         let mut files = BTreeMap::from_iter(self.list().await?);
         files.retain(|path, _| path.contains("/changes-"));
@@ -141,6 +146,7 @@ impl Target {
         Ok(catalogue::lines(files))
     }
 
+    /// The path and the size of each file.
     async fn list(&self) -> Result<Vec<(String, u64)>, Failure> {
         let files = match &*self.medium {
             Medium::Directory { store, .. } => list_directory(store).await,
@@ -149,12 +155,13 @@ impl Target {
         files.map_err(|error| self.failure(error))
     }
 
-    /// The file is visible only when it is whole and durable.
+    /// Stores a file. It becomes visible only when it is whole and durable.
     pub async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), Failure> {
         self.check_mount(path)?;
         let path = path.into();
         let payload = PutPayload::from(bytes);
         let Err(error) = self.store().put(&path, payload.clone()).await else { return Ok(()) };
+        // A bucket with Object Lock refuses uploads without a checksum, so try once with one.
         if let Medium::Bucket { bucket, sends_checksums } = &*self.medium
             && error.to_string().contains("400 Bad Request")
             && bucket.store(true).put(&path, payload).await.is_ok()
@@ -171,11 +178,13 @@ impl Target {
         self.store().put_multipart(&path.into()).await.map_err(|error| self.failure(error))
     }
 
-    /// Below the mount point of a missing disk, a backup would silently fill the system's disk.
-    /// A disk that was mounted again may have another number, but it has the line's folder.
+    /// Fails if a write of `file` would create its folder on another file system than the target
+    /// was opened on. Below the mount point of a missing disk, a backup would silently fill the
+    /// system's disk.
     fn check_mount(&self, file: &str) -> Result<(), Failure> {
         let Medium::Directory { path, device, .. } = &*self.medium else { return Ok(()) };
         let file = path.join(file);
+        // A disk that was mounted again may have another device number, but has the line's folder.
         if file.parent().is_some_and(Path::exists) {
             return Ok(());
         }
@@ -209,11 +218,13 @@ impl Target {
         Ok(())
     }
 
-    /// Removes the unfinished files of killed writers from a directory, and folders that are empty.
+    /// Removes the unfinished files that killed writers have left in a line's folder, and the
+    /// folder itself if it is then empty. It does nothing in a bucket.
     pub fn remove_remains(&self, line: &Line) {
         let Some(folder) = self.directory().map(|directory| directory.join(line.folder())) else { return };
         // A failure only costs space.
         for file in fs::read_dir(&folder).into_iter().flatten().flatten() {
+            // `object_store` writes to a name with a `#`, and renames the file when it is finished.
             if file.file_name().to_string_lossy().contains('#') {
                 let _ = fs::remove_file(file.path());
             }

@@ -1,5 +1,9 @@
 //! `synod backup verify`: restores each snapshot and its changes, and compares the cluster's
 //! hashes.
+//!
+//! Each snapshot is unpacked into a temporary store, and the changes are repeated up to the next
+//! snapshot. On the way, the store is hashed at each revision for which the writer has saved the
+//! cluster's hash. The findings go into the target as notes, where the writer sees them.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -45,12 +49,12 @@ pub struct Arguments {
 /// What was found from one snapshot up to the next.
 #[derive(Default)]
 struct Finding {
-    /// The last revision that was restored.
+    /// The last revision that was restored; `None` if not even the snapshot was.
     reached: Option<Revision>,
     /// The revisions at which the hash was the cluster's.
     equal: Vec<Revision>,
     problems: Vec<String>,
-    /// Whether the snapshot cannot be read, or gives other keys.
+    /// Whether the snapshot cannot be read, or leads to another hash than the cluster's.
     is_damaged: bool,
     /// Whether a piece after it is damaged.
     is_broken: bool,
@@ -62,6 +66,7 @@ pub fn run(arguments: &Arguments, is_json: bool) -> Result<Exit, Failure> {
     let current = newest(&lines);
     let chosen = if arguments.newest { current.clone() } else { Vec::from_iter(&lines) };
 
+    // The JSON for each snapshot, and the numbers of equal hashes and of problems in all lines.
     let mut parts = Vec::new();
     let mut hashes = 0;
     let mut problems = 0;
@@ -129,7 +134,7 @@ fn examine(
     match verify(archive, line, snapshot, next, directory, &mut finding) {
         Ok(()) => {}
         Err(failure) if failure.exit == Exit::Bad => {
-            // A piece whose key was not given may be sound.
+            // A piece whose private key was not given may be intact, so it gets no note.
             if !lacks_key(&failure) {
                 if finding.reached.is_some() {
                     finding.is_broken = true;
@@ -148,6 +153,7 @@ fn examine(
     Ok(finding)
 }
 
+/// Does the work of `examine`. What it has entered into `finding` stays valid if it fails.
 fn verify(
     archive: &Archive,
     line: &Line,
@@ -157,6 +163,7 @@ fn verify(
     finding: &mut Finding,
 ) -> Result<(), Failure> {
     let chain = line.chain(snapshot.to, 0);
+    // The pieces must reach the next snapshot. After the newest one, any gap is a problem.
     if next.is_none_or(|next| chain.end.revision < next.to.revision) {
         let lost =
             |next: &File| format!("revisions after {} are missing before {}", chain.end.revision, next.path);
@@ -178,6 +185,8 @@ fn verify(
         // A member that was repaired since has hashed the keys that this snapshot lacks.
         hashes.clear();
     }
+    // Compares the hashes that the store has reached. It returns how far the store may be
+    // compacted, which is no further than the cluster was for any of the remaining hashes.
     let visit = &mut |store: &mut Repetition<'_, FjallKv>| {
         let (revision, _) = store.position();
         while let Some(expected) = hashes.pop_front_if(|hash| hash.revision <= revision) {
@@ -216,7 +225,8 @@ impl Finding {
     fn compare(&mut self, store: &mut Repetition<'_, FjallKv>, expected: &Hash) -> Result<(), Failure> {
         let failed = |error| Failure::internal(format!("cannot hash the restored keys: {error}"));
         store.compact(expected.compacted).map_err(failed)?;
-        // The snapshot may be compacted further than the member was that has made the hash.
+        // A hash covers the history since the compaction. If the snapshot is compacted further than
+        // the member was that has made the hash, the two cannot be compared.
         if store.view().compacted() != expected.compacted {
             return Ok(());
         }
@@ -235,6 +245,7 @@ impl Finding {
         Ok(())
     }
 
+    /// The notes to leave about the snapshot. One that was restored gets its size confirmed.
     fn notes(&self, snapshot: &File) -> Vec<Note> {
         let mut notes = Vec::new();
         if self.is_broken {

@@ -9,7 +9,7 @@ use synod_storage::mvcc::KeyValue;
 
 use crate::past::listing::Kind;
 
-/// A key at both moments. It exists at one of them at least.
+/// The versions of a key at both moments. It exists at one of them at least.
 pub struct Difference {
     pub before: Option<KeyValue>,
     pub after: Option<KeyValue>,
@@ -29,7 +29,7 @@ impl Difference {
     }
 }
 
-/// The differences, in the order of their keys.
+/// An iterator over the differences, in the order of their keys. `P` yields the pages of a moment.
 pub struct Comparison<P> {
     earlier: Side<P>,
     later: Side<P>,
@@ -38,6 +38,7 @@ pub struct Comparison<P> {
 /// The keys of one moment.
 struct Side<P> {
     pages: P,
+    /// The keys of the present page that are not compared yet.
     page: VecDeque<KeyValue>,
 }
 

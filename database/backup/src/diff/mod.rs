@@ -63,9 +63,9 @@ pub struct Arguments {
 struct Span {
     from: Revision,
     to: Revision,
-    /// `None` for the cluster's history.
+    /// The number of the backup's line; `None` for the cluster's history.
     line: Option<u64>,
-    /// The later one in words.
+    /// The later moment in words.
     end: String,
 }
 
@@ -97,12 +97,12 @@ fn compare_in_backup(
 ) -> Result<(), Failure> {
     let Source { directory, selection, .. } = &arguments.source;
     let mut earlier = Restore::plan(target, selection, Some(arguments.from))?;
-    // Another line has other keys at the same revisions.
+    // Both moments must be from one line, since another has other keys at the same revisions.
     let selection = Selection { line: Some(earlier.line()), ..selection.clone() };
     let mut later = Restore::plan(target, &selection, arguments.to)?;
     past::check_order(earlier.revision(), later.revision())?;
 
-    // With the keys in files, only one snapshot is unpacked at a time.
+    // The keys of each moment go into a file, so that only one snapshot is unpacked at a time.
     let read = |restore: &mut Restore| {
         restore.rehearse(directory, |store| Spool::write(directory, stored::pages(store, range, false)))
     };

@@ -8,10 +8,10 @@ use synod_cli_support::Failure;
 use synod_database::codec::Codec;
 use synod_storage::mvcc::KeyValue;
 
-/// It gives the pages back in their order.
+/// An iterator that reads the pages back, in the order in which they were written.
 pub struct Spool {
     file: File,
-    /// The bytes of each page that is not read yet.
+    /// The length in bytes of each page that is not read yet.
     lengths: std::vec::IntoIter<usize>,
 }
 

@@ -19,7 +19,8 @@ use crate::past::check_order;
 use crate::restore::Restore;
 use crate::restore::selection::{Selection, choose};
 
-/// A piece that has vanished was probably merged, so the target is listed again this often.
+/// A piece that has vanished was probably merged, so the target is listed again. After this many
+/// listings in a row without progress, the piece counts as lost.
 const LISTINGS_MAX: usize = 2;
 
 pub fn list(
@@ -45,9 +46,10 @@ pub fn list(
     let from = period.from.map(resolve).transpose()?;
     let to = period.to.map(resolve).transpose()?;
 
-    // A time may have led to a revision that the first listing lacks.
+    // `Restore::plan` makes its own listing, so it may have found a revision that ours lacks.
     let line = listed_again(&archive, line)?;
     let files = line.pieces.iter().chain(&line.snapshots);
+    // The first revision whose changes the line can have.
     let oldest = files.map(|file| file.from.revision + 1).min().unwrap_or(1);
     let newest = line.last_revision();
     let first = from.map_or(oldest, |from| period.first(from));
@@ -55,6 +57,7 @@ pub fn list(
     if let (Some(from), Some(to)) = (from, to) {
         check_order(from, to)?;
     }
+    // `from.max(to)` is the higher one of the revisions that were given.
     if first < oldest || last < oldest - 1 || from.max(to) > Some(newest) {
         return Err(Failure::refused(format!(
             "line {} of the backup has the changes after revision {}, and up to revision {newest}",
@@ -92,13 +95,16 @@ fn listed_again(archive: &Archive, line: &Line) -> Result<Line, Failure> {
     found.ok_or_else(|| Failure::refused(format!("{} has vanished", line.folder())))
 }
 
+/// Goes through the pieces in their order, and adds their changes and gaps to the report.
 struct Reader<'a> {
     archive: &'a Archive,
     range: &'a KeyRange,
     /// The last revision that is listed, or reported as missing.
     at: Revision,
+    /// The last revision to list.
     last: Revision,
-    /// The marks that may date the next changes.
+    /// The marks that may date the next changes, in ascending order. A change gets the time of the
+    /// first mark at or after its revision.
     marks: VecDeque<Mark>,
     /// Why the first piece after `at` could not be read.
     problem: Option<String>,
@@ -120,12 +126,15 @@ impl Reader<'_> {
         self.skip_to(self.last)
     }
 
-    /// A writer that catches up gets the marks with its first frame, long before their changes.
+    /// Collects the marks that came in the pieces before the first wanted change. A writer that
+    /// catches up gets the marks with its first frame, long before their changes.
     fn read_earlier_marks(&mut self, line: &Line) {
         let earlier = line.distinct_pieces().into_iter().rev().filter(|piece| piece.to.revision <= self.at);
         for piece in earlier {
             let Some(Ok(frames)) = self.archive.read(&[piece]).next() else { return };
             for frame in frames.iter().rev() {
+                // The writer had caught up here, so the marks up to this frame are for earlier
+                // changes.
                 if frame.until == frame.revision {
                     return;
                 }
@@ -136,9 +145,10 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns false if a new listing may find a piece that is missing, unless this one `is_final`.
+    /// Lists the changes of the line's pieces. Returns false if it has stopped at a vanished piece,
+    /// for which a new listing may find a replacement. With `is_final` it goes on instead.
     fn read(&mut self, line: &Line, is_final: bool) -> Result<bool, Failure> {
-        // Merged pieces are not the only ones, because the small ones may replace a damaged one.
+        // Small pieces that a merged one has replaced are wanted too, in case that one is damaged.
         let is_wanted = |piece: &&File| {
             piece.from.revision < piece.to.revision
                 && self.at < piece.to.revision
@@ -151,6 +161,7 @@ impl Reader<'_> {
                 break;
             }
             match frames {
+                // An earlier piece has covered this one.
                 _ if piece.to.revision <= self.at => {}
                 Ok(frames) => self.add_piece(piece, &frames)?,
                 Err(Unread::Failed(failure)) => return Err(failure),
@@ -213,7 +224,7 @@ impl Reader<'_> {
         self.marks.drain(..self.marks.partition_point(|mark| mark.revision < revision));
     }
 
-    /// Reports the revisions up to this one as a gap, if they are not listed.
+    /// Reports the revisions after `at`, up to this one, as a gap. There may be none.
     fn skip_to(&mut self, revision: Revision) -> Result<(), Failure> {
         if self.at < revision && !self.report.is_cut() {
             let cause = self.problem.take().unwrap_or_else(|| "no piece has these changes".to_owned());

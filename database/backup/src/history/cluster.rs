@@ -1,4 +1,8 @@
-//! Lists the changes in a cluster's history.
+//! Lists the changes in a cluster's history, through a watch that begins at a past revision.
+//!
+//! A watch has no end, so the reader must find out when it has all events up to the last revision.
+//! It learns that from the server's reports of progress. Where those cannot be trusted, it watches
+//! all keys, so that the last revision has an event for certain.
 
 use synod_api::etcdserverpb::StatusRequest;
 use synod_api::mvccpb::Event;
@@ -25,7 +29,8 @@ pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit
     check_order(from.unwrap_or(last), last)?;
 
     let times = Times::open(past.client).await?;
-    // Many versions of etcd lose the deletions of the compacted revision itself.
+    // A server without times is probably etcd. Many of its versions lose the deletions of the
+    // compacted revision itself, so the list begins one revision later.
     let skipped = if times.is_none() { 1 } else { 0 };
     let oldest = (past.oldest().await? + skipped).max(FIRST_CHANGE);
     let first = from.map_or(oldest, |from| period.first(from).max(FIRST_CHANGE));
@@ -49,12 +54,14 @@ pub async fn list(past: Past<'_>, period: Period, report: Report) -> Result<Exit
     reader.report.finish(Scope { revisions: first..=last, line: None, remark })
 }
 
-/// Whether a server is none of the old versions of etcd whose progress can overtake their events.
+/// Whether the server's reports of progress never overtake its events, as they can in old versions
+/// of etcd.
 async fn reports_progress_in_order(client: &Client) -> bool {
     let status = call!(client, Allowed, maintenance.status(StatusRequest {})).await;
     status.is_ok_and(|status| is_mended(&status.version))
 }
 
+/// Whether this version of etcd has the fix for such early reports.
 fn is_mended(version: &str) -> bool {
     let numbers = Vec::from_iter(version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()));
     match numbers[..] {
@@ -75,11 +82,13 @@ struct Place {
 
 struct Reader<'a> {
     past: Past<'a>,
+    /// `None` if the server knows no times.
     times: Option<Times<'a>>,
-    /// Otherwise all keys are watched, so that the last revision has an event for certain.
+    /// Whether a report of progress proves that all earlier events have come.
     trusts_progress: bool,
+    /// The last revision to list.
     last: Revision,
-    /// The end of what is listed.
+    /// The place up to which the events are listed. It outlasts a broken watch.
     place: Place,
     report: Report,
 }
@@ -87,6 +96,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Goes on with another endpoint when a connection breaks.
     async fn run(&mut self) -> Result<(), Failure> {
+        // The failures in a row. Their number also selects the endpoint to try next.
         let mut failures = 0;
         loop {
             let before = self.place;
@@ -108,10 +118,12 @@ impl Reader<'_> {
         }
     }
 
+    /// Lists the events of one watch, until the list is complete or the watch fails.
     async fn follow(&mut self, endpoint: usize) -> Result<(), Failure> {
         let watched = if self.trusts_progress { self.past.range.clone() } else { KeyRange::all() };
         let mut watch = Watch::open(self.past.client, endpoint, &watched, self.place.revision).await?;
-        // A watch begins with a whole revision, of which a part may be listed already.
+        // The place of this watch. It begins with a whole revision, of which a part may be listed
+        // already.
         let mut at = Place { events: 0, ..self.place };
         loop {
             match watch.next().await? {
@@ -134,7 +146,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Lists the event after the place `at`, if it is new and wanted.
+    /// Advances `at` past the event, and lists the event if it is new and wanted.
     async fn take(&mut self, event: Event, at: &mut Place) -> Result<(), Failure> {
         let is_deletion = event.r#type() == EventType::Delete;
         let version = version_of(event.kv.unwrap_or_default());

@@ -22,7 +22,8 @@ pub struct Period {
 }
 
 impl Period {
-    /// The first revision to show, if `--from` has led to this one. A time is after its revision.
+    /// The first revision to show, given the revision that `--from` stands for. A time stands for
+    /// the newest revision before it, whose change is not part of the period.
     pub fn first(self, from: Revision) -> Revision {
         if matches!(self.from, Some(Moment::Time(_))) { from + 1 } else { from }
     }
@@ -32,16 +33,16 @@ pub struct Change {
     /// A deletion has only the key and the revision.
     pub version: KeyValue,
     pub is_deletion: bool,
-    /// A time shortly after it, if one is known.
+    /// A time shortly after the change, if one is known.
     pub millis: Option<u64>,
 }
 
 /// What was searched.
 pub struct Scope {
     pub revisions: RangeInclusive<Revision>,
-    /// `None` for the cluster's history.
+    /// The number of the backup's line; `None` for the cluster's history.
     pub line: Option<u64>,
-    /// What the user may not expect of the revisions.
+    /// Sentences for the end of the summary, about limits of the search that may surprise the user.
     pub remark: Option<String>,
 }
 
@@ -52,6 +53,7 @@ pub struct Report {
     first_revision: Option<Revision>,
     /// The revision of the first change that the limit has left out.
     next_revision: Option<Revision>,
+    /// The JSON for each stretch of revisions that the backup lacks.
     gaps: Vec<Value>,
 }
 
@@ -74,7 +76,7 @@ impl Report {
         Ok(())
     }
 
-    /// Says that the changes of some revisions are unknown, in their place.
+    /// Warns that the changes of some revisions are unknown, at their place in the list.
     pub fn add_gap(&mut self, revisions: RangeInclusive<Revision>, cause: &str) -> Result<(), Failure> {
         self.flush()?;
         note!("Warning: the backup lacks {}: {}.", revision_words(&revisions), printable(cause));

@@ -1,4 +1,5 @@
-//! Asks a cluster for the times of ascending revisions. One answer serves all up to the next mark.
+//! Asks a cluster for the times of ascending revisions. A revision gets the time of the first mark
+//! at or after it, so one answer serves all revisions up to that mark.
 
 use synod_api::backup::{TimeRequest, TimeResponse};
 use synod_cli_support::Failure;
@@ -8,8 +9,10 @@ use synod_storage::mvcc::Revision;
 
 pub struct Times<'a> {
     client: &'a Client,
-    /// It is not the connection of the watch, whose unread events would hold up the answers.
+    /// A connection for these requests alone. On that of the watch, unread events would hold up the
+    /// answers.
     channel: Option<Channel>,
+    /// The time in the last answer; `None` if the cluster did not know it.
     millis: Option<u64>,
     /// The last revision that has this time.
     until: Revision,
@@ -26,6 +29,7 @@ impl<'a> Times<'a> {
         }
     }
 
+    /// The time of a revision, if the cluster knows it. The revisions must not descend.
     pub async fn of(&mut self, revision: Revision) -> Result<Option<u64>, Failure> {
         if revision > self.until {
             let answer = self.ask(revision).await?;
@@ -36,6 +40,7 @@ impl<'a> Times<'a> {
     }
 
     async fn ask(&mut self, revision: Revision) -> Result<TimeResponse, Failure> {
+        // With the highest time, only the revision divides the marks into `early` and `late`.
         let request = TimeRequest { millis: u64::MAX, revision };
         if let Some(channel) = self.channel.clone()
             && let Ok(Ok(answer)) =

@@ -15,7 +15,7 @@ use synod_storage::mvcc::{KeyRange, Revision};
 use tonic::Streaming;
 use tonic::metadata::MetadataValue;
 
-/// The pause between two requests for the progress doubles from the first to the second.
+/// The pause between two requests for the progress begins at this, and doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A server that searches its whole history for a rare key answers within this time.
@@ -26,12 +26,13 @@ pub enum Answer {
     Events { events: Vec<Event>, is_fragment: bool },
     /// The events up to this revision have come.
     Progress(Revision),
-    /// The history begins with this revision.
+    /// The watch has failed, because the history is compacted and begins with this revision.
     Compacted(Revision),
 }
 
 pub struct Watch {
     answers: Streaming<WatchResponse>,
+    /// Whether the server has confirmed the watch.
     is_created: bool,
 }
 
@@ -57,7 +58,8 @@ impl Watch {
         });
         let requests = stream::iter([create]).chain(progress);
         let mut request = tonic::Request::new(requests.map(|it| WatchRequest { request_union: Some(it) }));
-        // A member that is cut off might never reach the last revision.
+        // With this header, a member without a leader ends the watch. One that is cut off might
+        // never reach the last revision.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
 
         let (_, channel) = client.connect(endpoint).await?;

@@ -12,13 +12,14 @@ use synod_storage::kv::successor;
 use synod_storage::mvcc::{KeyRange, KeyValue, Revision};
 
 const ADVICE: &str = "Add --from-backup with a continuous backup";
-/// A request can only limit the number of keys, so that follows the sizes of the page before.
-/// It grows slowly and not far, because the next values may be much larger.
+/// The size that a page aims at. A request can only limit the number of keys, so that limit is
+/// estimated from the page before. It grows slowly and not far, because the next values may be much
+/// larger.
 const PAGE_BYTES: usize = 8 << 20;
 const PAGE_KEYS_MIN: usize = 16;
 const PAGE_KEYS_MAX: usize = 512;
 
-/// Some keys of a cluster.
+/// A range of keys in a cluster, for reads at past revisions.
 #[derive(Clone, Copy)]
 pub struct Past<'a> {
     pub client: &'a Client,
@@ -26,7 +27,8 @@ pub struct Past<'a> {
 }
 
 impl Past<'_> {
-    /// The revision of a moment, which the cluster has reached. By default it is the newest one.
+    /// The revision of a moment, or the newest one for `None`. Fails if the cluster has not reached
+    /// it.
     pub async fn revision(self, moment: Option<Moment>) -> Result<Revision, Failure> {
         let Some(moment) = moment else { return self.probe(0).await };
         let revision = moment.revision(self.client).await.map_err(|failure| match &failure.message {
@@ -44,10 +46,11 @@ impl Past<'_> {
 
     /// The oldest revision that can be read. No call of etcd's API returns it, so this bisects.
     pub async fn oldest(self) -> Result<Revision, Failure> {
+        // The highest revision known to be compacted, and the lowest one known to be readable.
         let mut gone = 0;
         let mut kept = self.probe(0).await?;
         while kept - gone > 1 {
-            // Many clusters have compacted nothing.
+            // Revision 1 is tried first, because many clusters have compacted nothing.
             let middle = if gone == 0 { 1 } else { gone.midpoint(kept) };
             match self.probe(middle).await {
                 Ok(_) => kept = middle,
@@ -69,7 +72,7 @@ impl Past<'_> {
         ))
     }
 
-    /// The keys at a revision, in pages. They end with the first failure.
+    /// The keys at a revision, in pages. The iterator blocks, and ends after the first failure.
     pub fn pages(
         self,
         revision: Revision,
@@ -89,7 +92,7 @@ impl Past<'_> {
         })
     }
 
-    /// Leaves the request for the following page in `next`.
+    /// Reads one page. If there are more keys, it leaves the request for them in `next`.
     async fn page(
         self,
         request: RangeRequest,
@@ -113,7 +116,8 @@ impl Past<'_> {
         Ok(page.kvs.into_iter().map(version_of).collect())
     }
 
-    /// Reads next to nothing at a revision, and returns the newest one.
+    /// Tries the cheapest read at a revision, where 0 is the present. Returns the cluster's newest
+    /// revision.
     async fn probe(self, revision: Revision) -> Result<Revision, Failure> {
         let request = RangeRequest {
             key: self.range.key.clone(),

@@ -30,7 +30,7 @@ impl Kind {
     }
 }
 
-/// One change in both forms.
+/// One change, which can be printed as text or as JSON.
 pub trait Entry {
     fn text(&self) -> String;
     fn json(&self) -> Value;
@@ -39,7 +39,7 @@ pub trait Entry {
 pub struct Listing {
     out: BufWriter<StdoutLock<'static>>,
     is_json: bool,
-    /// 0 stands for none.
+    /// The most changes to print; 0 means all.
     limit: usize,
     count: usize,
     is_cut: bool,
@@ -95,7 +95,7 @@ impl Listing {
     }
 }
 
-/// A version without its key. The lease is a text, as commands take it.
+/// The JSON for a version, without its key. The lease is in hexadecimal, as commands take it.
 pub fn version_json(version: &KeyValue, has_value: bool) -> Value {
     let mut object = json!({
         "create_revision": version.create_revision,

@@ -28,7 +28,8 @@ pub struct Source {
 }
 
 impl Source {
-    /// The target of the backup. A flag for one must not be answered from the cluster.
+    /// The target of the backup; `None` for the cluster's history. Fails if flags for a backup are
+    /// given without one, since the cluster would silently answer in its place.
     pub fn backup(&self) -> Result<Option<&Path>, Failure> {
         let selects = self.selection.line.is_some() || !self.selection.identity.is_empty();
         if selects && self.from_backup.is_none() {
@@ -51,7 +52,8 @@ pub fn selected(arguments: &RangeArguments) -> Result<KeyRange, Failure> {
     Ok(range)
 }
 
-/// Elsewhere a revision of 0 stands for the present, which would hide a mistake here.
+/// Refuses revisions below 1. Elsewhere a revision of 0 stands for the present, which would hide a
+/// mistake here. `flags` names the two flags for the error.
 pub fn check_moments(moments: [Option<Moment>; 2], flags: &str) -> Result<(), Failure> {
     if moments.iter().any(|moment| matches!(moment, Some(Moment::Revision(..=0)))) {
         return Err(Failure::usage(format!("expected a time or a revision above 0 in {flags}")));

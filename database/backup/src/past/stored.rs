@@ -18,6 +18,7 @@ pub fn pages(
     let mut next = Some(RangeCursor::default());
     std::iter::from_fn(move || {
         let cursor = next.take()?;
+        // A request for a single key cannot be answered in pages.
         let page = if request.is_pageable() {
             view.range_page(&request, &cursor, PAGE_BYTES)
         } else {

@@ -1,4 +1,9 @@
-//! The calls to the damaged member.
+//! The calls of `synod repair` to the damaged member. The *copy* is the backup or the standby that
+//! has the lost keys.
+//!
+//! Apart from the scrub, every call is an [`Offer`]. The member answers it with a [`Receipt`],
+//! which lists its first lost keys from a given key on. An offer without a supply of keys is only a
+//! question.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,9 +26,10 @@ use crate::cluster::decoded;
 /// How long a busy member is asked again, and how often.
 const BUSY_MAX: Duration = Duration::from_secs(60);
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
-/// A standby renews its witness within two seconds of a change.
+/// The longest wait for the member to accept the newest revision of a copy. A standby renews its
+/// witness within two seconds of a change.
 const PROOF_WAIT_MAX: Duration = Duration::from_secs(6);
-/// A failing disk may damage further values in each round.
+/// The most rounds of supplying and scrubbing. A failing disk may damage further values in each.
 const ROUNDS_MAX: usize = 32;
 
 pub struct Member {
@@ -34,18 +40,21 @@ pub struct Member {
 #[derive(Default)]
 pub struct Damage {
     pub lost: Vec<Span>,
+    /// Whether earlier versions of some keys are damaged.
     pub has_lost_history: bool,
-    /// What else a scrub has reported. It may have missed lost keys then.
+    /// The other problems that a scrub has reported. If there are any, it may have missed lost
+    /// keys.
     pub other_problems: Vec<String>,
 }
 
 /// What a copy has given.
 #[derive(Default)]
 pub struct Repaired {
-    /// The revision at which it was read; `None` if it was not needed.
+    /// The revision at which the copy was read; `None` if it was not needed.
     pub revision: Option<Revision>,
+    /// The number of keys that can be read again.
     pub restored: u64,
-    /// Whether it was too old for some range of lost keys.
+    /// Whether the copy was too old for some range of lost keys.
     pub is_too_old: bool,
     /// See [`Damage::other_problems`]; `None` if no scrub has followed.
     pub other_problems: Option<Vec<String>>,
@@ -56,8 +65,8 @@ impl Member {
         Member { client }
     }
 
-    /// Fails if the member would refuse a repair. Returns the last revision that it takes from the
-    /// copy.
+    /// Fails if the member would refuse a repair, or this copy. Returns the last revision at which
+    /// the copy may be read.
     pub fn check(&self, copy: Option<OutsideCopy>) -> Result<Revision, Failure> {
         Ok(self.send(&Offer { copy, ..Offer::default() })?.revision)
     }
@@ -67,11 +76,13 @@ impl Member {
         self.scrub(false)
     }
 
+    /// Runs a scrub, and returns the damage. `is_repaired` says that keys have just been supplied.
     fn scrub(&self, is_repaired: bool) -> Result<Damage, Failure> {
         let pass = block_on(scrub::scrub("the member", &self.client))?;
         let mut damage = self.damage()?;
         damage.other_problems = pass.problems;
-        // Just after a repair, the member may still describe the damage that is gone.
+        // The scrub's sentence about damaged keys or history is dropped if `damage` has those
+        // facts. Just after a repair, it may also describe damage that is gone.
         if is_repaired || !damage.lost.is_empty() || damage.has_lost_history {
             damage.other_problems.retain(|problem| *problem != pass.store_damage);
         }
@@ -81,6 +92,7 @@ impl Member {
     /// The damage that the member knows of.
     pub fn damage(&self) -> Result<Damage, Failure> {
         let mut damage = Damage::default();
+        // A receipt has only the first lost spans, so ask again from the end of the last one.
         let mut next = Some(Bytes::new());
         while let Some(from) = next {
             let receipt = self.send_patiently(&Offer { from, ..Offer::default() })?;
@@ -111,7 +123,8 @@ impl Member {
         Ok(repaired)
     }
 
-    /// The revision at which a copy is read. The proof of its `newest` one may be on its way.
+    /// The revision at which a copy is read: its `newest` one, or the last that the member accepts.
+    /// This waits a little, because the witness or record of the newest one may be on its way.
     fn shared_revision(&self, copy: OutsideCopy, newest: Revision) -> Result<Revision, Failure> {
         let began = Instant::now();
         loop {
@@ -123,7 +136,8 @@ impl Member {
         }
     }
 
-    /// Goes through the lost keys in their order.
+    /// Goes once through the lost keys in their order, and sends the member what the copy has of
+    /// them.
     fn supply_once(
         &self,
         copy: OutsideCopy,
@@ -136,6 +150,7 @@ impl Member {
         let mut lost = self.send_patiently(&Offer::default())?.lost;
         while !lost.is_empty() {
             let supply = view.supply(&lost, revision).map_err(unreadable)?;
+            // A supply may cover only the first spans. `None` means that it reaches the last key.
             let next = supply.spans.last().and_then(|span| span.end.clone());
             let from = next.clone().unwrap_or_default();
             let receipt = self.send_patiently(&Offer { copy: Some(copy), supply: Some(supply), from })?;
@@ -150,7 +165,8 @@ impl Member {
         Ok(())
     }
 
-    /// Repeats an offer while the member is busy with its damage.
+    /// Repeats an offer while the member is busy with its damage. The receipt counts the keys that
+    /// all attempts have restored.
     fn send_patiently(&self, offer: &Offer) -> Result<Receipt, Failure> {
         let began = Instant::now();
         let mut restored = 0;

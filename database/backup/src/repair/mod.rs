@@ -1,5 +1,8 @@
 //! `synod repair`: gives a single member the keys that its disk has lost, from its backup or its
 //! standby.
+//!
+//! The backup or the standby is called the *copy*. The command unpacks it on this machine, asks the
+//! member which keys are lost, and sends it their versions from the copy.
 
 mod member;
 mod report;
@@ -66,6 +69,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let mut damage = member.find_damage()?;
     if !damage.lost.is_empty() {
         repaired = copy.repair(&member, &arguments.directory)?;
+        // The problems are those of the last scrub, and the lost keys those that are left.
         let other_problems = repaired.other_problems.take().unwrap_or(damage.other_problems);
         damage = Damage { other_problems, ..member.damage()? };
     }
@@ -76,6 +80,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(report.exit())
 }
 
+/// The copy that the command line names.
 enum Chosen {
     Backup(Box<Restore>),
     Standby(Client),
@@ -97,12 +102,14 @@ impl Chosen {
     }
 }
 
-/// The last moment of a backup that has all keys and the member's history.
+/// Plans the restore of the last moment, up to `--to`, at which the backup has all keys and the
+/// same history as the member.
 fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore, Failure> {
     let Arguments { selection, to, .. } = arguments;
     let mut restore = Restore::plan(target, selection, *to)?;
     let selection = Selection { line: Some(restore.line()), ..selection.clone() };
     let plan_at = |revision| Restore::plan(target, &selection, Some(Moment::Revision(revision)));
+    // The member accepts the backup only as far as its own record vouches for it.
     let shared = member.check(Some(copy_of(&restore)))?;
     if shared < restore.revision() {
         restore = plan_at(shared)?;
@@ -111,6 +118,7 @@ fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore
         return Ok(restore);
     }
 
+    // The snapshot lacks keys, so go back to the last revision that a complete one leads to.
     let Some(complete) = restore.last_complete_revision() else {
         return Err(Failure::refused(
             "that backup has no usable snapshot with all keys; `synod backup list` shows what it has",
@@ -124,7 +132,7 @@ fn plan(target: &Path, arguments: &Arguments, member: &Member) -> Result<Restore
     Ok(restore)
 }
 
-/// Adds the way around a part of the backup that cannot be used.
+/// Adds advice on how to avoid a part of the backup that cannot be used.
 fn with_advice(mut failure: Failure) -> Failure {
     let advice =
         "An earlier revision may have the lost keys too: choose one from `synod backup list` with --to";

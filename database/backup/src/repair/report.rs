@@ -13,7 +13,7 @@ const SHOWN_MAX: usize = 20;
 
 pub struct Report {
     pub repaired: Repaired,
-    /// What is left.
+    /// The damage that is left after the repair.
     pub damage: Damage,
 }
 
@@ -48,7 +48,8 @@ impl Report {
             lines.push("The scrub reports:".to_owned());
             lines.extend(damage.other_problems.iter().map(|problem| format!("  {problem}")));
         }
-        // Until then, another repair may need that history.
+        // A compaction is advised only when no key is lost, since another repair may need the
+        // history.
         if damage.has_lost_history && damage.lost.is_empty() {
             lines.push(
                 "Some history is still damaged. Put any key, and compact up to its revision.".to_owned(),

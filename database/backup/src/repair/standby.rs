@@ -1,4 +1,5 @@
-//! Reads a standby through a snapshot, so that its keys stand still and come with their proof.
+//! Reads a standby through a snapshot. Its keys then stand still, and come with the revision of the
+//! witness, by which the damaged member checks that they are from its own history.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -16,7 +17,8 @@ use synod_storage::mvcc::View;
 
 use crate::scratch;
 
-/// Passes a view of the standby to `work`. It is unpacked below `parent`, and removed again.
+/// Passes a view of the standby's store to `work`. The store is unpacked below `parent`, and
+/// removed afterwards.
 pub fn read<T>(
     standby: &Client,
     parent: &Path,
@@ -29,6 +31,7 @@ pub fn read<T>(
     let founding = show_time("Unpacking the snapshot", || snapshot_file::unpack(&path, directory.path()));
     let unusable = |error: String| Failure::refused(format!("the standby's snapshot is of no use: {error}"));
     let mut founding = founding.map_err(|error| unusable(error.to_string()))?;
+    // No frames follow. The repetition only serves to get a view.
     let store = Repetition::begin(&mut founding).map_err(|error| unusable(error.to_string()))?;
     work(&store.view())
 }

@@ -8,14 +8,16 @@ use crate::catalogue::{File, Line, Note};
 #[derive(Clone, Copy, Debug)]
 pub struct Goal {
     pub revision: Revision,
-    /// Users and leases change without a revision, so a time says more than its revision.
+    /// The time, if the user has given one. Users and leases change without a revision, so a time
+    /// says more than its revision.
     pub time: Option<Time>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Time {
     pub millis: u64,
-    /// A revision that the leader has marked after the time.
+    /// A revision by which the time is known to have passed: that of the leader's first mark after
+    /// the time, or else the last one before a clock went back.
     pub passed_at: Option<Revision>,
 }
 
@@ -24,7 +26,7 @@ impl Goal {
         Goal { revision, time: None }
     }
 
-    /// The last moment of a line, or why it is in doubt.
+    /// The last moment of a line. Fails if there is a gap after its newest snapshot.
     pub fn last(line: &Line) -> Result<Goal, String> {
         let newest = line.snapshots.last().expect("the line has a snapshot");
         let chain = line.chain(newest.to, newest.millis);
@@ -34,12 +36,13 @@ impl Goal {
         }
     }
 
-    /// The best snapshot to begin with, or why the line lacks the goal.
+    /// The best snapshot to begin with, or why the line lacks the goal. That is the newest complete
+    /// one before the goal if its pieces lead there, and otherwise the newest one before the goal.
     pub fn snapshot<'l>(&self, line: &'l Line) -> Result<&'l File, String> {
         let newest =
             line.snapshots.iter().rfind(|file| self.follows(file)).ok_or_else(|| begins_later(line))?;
         let complete = line.last_complete(|file| self.follows(file)).map(|rank| &line.snapshots[rank]);
-        // The way from an earlier snapshot must not lead through a piece that is known as damaged.
+        // The newest one comes first if the way from the complete one has a damaged piece.
         let is_blocked = complete.is_some_and(|complete| {
             let mut passed = line.snapshots.iter().filter(|file| (complete.to..newest.to).contains(&file.to));
             passed.any(|file| line.has_note(file, Note::Broken))
@@ -52,11 +55,13 @@ impl Goal {
             .ok_or_else(|| ends_earlier(line, newest))
     }
 
+    /// Whether the goal is at or after the snapshot.
     fn follows(&self, snapshot: &File) -> bool {
         let is_early = self.time.is_none_or(|time| snapshot.millis <= time.millis);
         snapshot.to.revision < self.revision || snapshot.to.revision == self.revision && is_early
     }
 
+    /// Whether the pieces lead from the snapshot to the goal's revision, and to its time.
     fn is_reached(&self, line: &Line, snapshot: &File) -> bool {
         let chain = line.chain(snapshot.to, snapshot.millis);
         let has_passed = |time: Time| {
@@ -67,11 +72,13 @@ impl Goal {
     }
 }
 
+/// The error for a goal before the line's first snapshot.
 pub fn begins_later(line: &Line) -> String {
     let first = &line.snapshots[0];
     format!("the backup begins with {}", describe(first.to.revision, first.millis))
 }
 
+/// The error for a goal that the pieces after `snapshot` do not reach.
 fn ends_earlier(line: &Line, snapshot: &File) -> String {
     let chain = line.chain(snapshot.to, snapshot.millis);
     let end = describe(chain.end.revision, chain.millis);

@@ -1,4 +1,7 @@
 //! Restores a moment of a backup: chooses the line and the snapshot, and repeats the later changes.
+//!
+//! `synod snapshot restore` makes a member from the result, through `with_snapshot` and `repeat`.
+//! The commands `diff`, `undo` and `repair` only read a temporary store, through `rehearse`.
 
 pub(crate) mod goal;
 pub(crate) mod replay;
@@ -26,13 +29,14 @@ use crate::catalogue::{File, Line};
 use crate::output::time_and_age;
 use crate::scratch;
 
-/// A moment that a backup has.
+/// A moment that a backup has, with the line and the snapshot from which it is restored.
 pub struct Restore {
     archive: Archive,
     line: Line,
     snapshot: File,
     goal: Goal,
-    /// The time of the moment. For a revision, only the repetition finds it.
+    /// The time of the moment. If the user gave a revision, it is `None` until the changes have
+    /// been repeated.
     millis: Cell<Option<u64>>,
 }
 
@@ -95,13 +99,14 @@ impl Restore {
         format!("--line {} --to {to}", self.line.number)
     }
 
-    /// The words for the keys that a damaged member has left out of the snapshot. Those that were
-    /// written again before the moment are there.
+    /// A phrase for each part of the keys that a damaged member has left out of the snapshot; empty
+    /// if it is complete. Keys that were written again before the moment are restored anyway.
     pub fn lacks(&self) -> Vec<String> {
         self.line.lacks_of(&self.snapshot).map(|list| self.archive.lacks(list)).unwrap_or_default()
     }
 
-    /// The last revision before the moment that the backup has with all keys, if there is one.
+    /// The last revision that the changes lead to from the newest complete snapshot, among those up
+    /// to the chosen one. `None` if there is no such snapshot.
     pub fn last_complete_revision(&self) -> Option<Revision> {
         let rank = self.line.last_complete(|file| file.to <= self.snapshot.to)?;
         let complete = &self.line.snapshots[rank];
@@ -115,6 +120,7 @@ impl Restore {
         scratch: &Path,
         mut work: impl FnMut(&Restore, &Path) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
+        // The failures of the snapshots that were tried, in that order.
         let mut unusable: Vec<Failure> = Vec::new();
         loop {
             let fetched =
@@ -149,7 +155,7 @@ impl Restore {
         }
     }
 
-    /// What is wrong with the snapshot, if anything. A restore also fails for other reasons.
+    /// What is wrong with the snapshot at `path`. `None` means that a failure had another cause.
     fn damage(&self, path: &Path) -> Option<Failure> {
         let problem = match snapshot_status(path) {
             Ok(status) if status.revision == self.snapshot.to.revision => return None,
@@ -160,7 +166,7 @@ impl Restore {
         Some(damaged_snapshot(&self.snapshot, &problem))
     }
 
-    /// Returns whether there is another snapshot for the goal.
+    /// Drops the chosen snapshot, and chooses another for the goal. Returns whether there is one.
     fn fall_back(&mut self) -> bool {
         self.line.snapshots.retain(|file| *file != self.snapshot);
         if self.line.snapshots.is_empty() {
@@ -171,9 +177,10 @@ impl Restore {
         true
     }
 
-    /// Brings the snapshot to the moment. Returns a number that differs for other results. Without
-    /// `needs_history`, any part of the history may be missing, and the caller must compact all of
-    /// it.
+    /// Brings the unpacked snapshot in `founding` to the moment. Returns a fingerprint of the
+    /// result, so that members which were restored to different states form different clusters.
+    /// Without `needs_history`, any part of the history may be missing, and the caller must compact
+    /// all of it.
     pub fn repeat(&self, founding: &mut Founding<FjallKv>, needs_history: bool) -> Result<u64, Failure> {
         let store = self.reach(founding, needs_history)?;
         let (revision, index) = store.position();
@@ -185,6 +192,7 @@ impl Restore {
         Ok(hasher.finish())
     }
 
+    /// Repeats the changes up to the goal, and learns the time of the moment if that is unknown.
     fn reach<'f>(
         &self,
         founding: &'f mut Founding<FjallKv>,
@@ -197,7 +205,8 @@ impl Restore {
         Ok(reached.store)
     }
 
-    /// Passes the store of the moment to `read`. It is made below `parent`, and removed again.
+    /// Restores the moment into a temporary store below `parent`, and passes that to `read`. Fails
+    /// if the snapshot lacks keys.
     pub(crate) fn rehearse<T>(
         &mut self,
         parent: &Path,
@@ -226,6 +235,8 @@ impl Restore {
     }
 }
 
+/// The error for a moment that the line lacks. It adds a hint if the number that was given as a
+/// revision looks like a Unix time within the line.
 fn explain(problem: &str, line: &Line, moment: Option<Moment>) -> Failure {
     let mut text = format!("{problem}. `synod backup list` shows what can be restored");
     if let Some(Moment::Revision(number)) = moment {

@@ -1,4 +1,7 @@
-//! Repeats the changes after a snapshot.
+//! Repeats the changes after a snapshot, for a restore or a verification.
+//!
+//! The writer may merge pieces meanwhile. So if a piece has vanished, the target is listed again,
+//! and the repetition goes on from the position that it has reached.
 
 use synod_cli_support::progress::ProgressLine;
 use synod_cli_support::{Failure, note};
@@ -17,12 +20,13 @@ const LISTINGS_MAX: usize = 2;
 /// Where a repetition ends, and what it does on its way.
 pub struct Course<'a> {
     pub goal: Goal,
-    /// Whether a damaged piece is an error even if the store has all its keys already.
+    /// Whether a damaged piece is an error even if the store has reached the goal's revision, so
+    /// that only changes of users and leases can be missing.
     pub is_strict: bool,
     /// Whether the store is read at earlier revisions than the goal.
     pub needs_history: bool,
-    /// It is called at the beginning and after each frame. It returns the highest revision at which
-    /// the store may be compacted.
+    /// A callback for the store at the beginning and after each frame. It returns the highest
+    /// revision at which the store may be compacted.
     pub visit: &'a mut dyn FnMut(&mut Repetition<'_, FjallKv>) -> Result<Revision, Failure>,
 }
 
@@ -66,9 +70,12 @@ pub fn repeat<'f>(
 struct Cursor<'f, 'a> {
     store: Repetition<'f, FjallKv>,
     course: Course<'a>,
+    /// The last result of `Course::visit`.
     compacted_max: Revision,
-    /// Whether a frame was from after the goal's time. Later ones build on its leases and users.
+    /// Whether a frame was from after the goal's time, so that its leases and users were left out.
+    /// Those of later frames build on them, and are left out too.
     is_late: bool,
+    /// The value for `Reached::millis`; `None` until the goal's revision is seen.
     reached_at: Option<u64>,
 }
 
@@ -109,6 +116,8 @@ impl Cursor<'_, '_> {
                 }
             }
 
+            // Reaching the goal's revision is not enough, because further pieces may change users
+            // and leases at that revision.
             if at.revision > until || at.covers(end) {
                 progress.clear();
                 return Ok(());
@@ -123,17 +132,21 @@ impl Cursor<'_, '_> {
         }
     }
 
+    /// Applies what a frame has up to the goal. `damaged` makes the error for a frame that does not
+    /// fit the store.
     fn add(&mut self, frame: &Frame, damaged: &dyn Fn(String) -> Failure) -> Result<(), Failure> {
         let Goal { revision: until, time } = self.course.goal;
         if frame.after > until {
             return Ok(());
         }
-        // A frame of an earlier revision is early, whatever its member's clock says.
+        // Only a frame whose member had reached the goal's revision can be late. One of an earlier
+        // revision is early, whatever its member's clock says.
         if frame.revision >= until {
             if time.is_some_and(|time| frame.millis > time.millis) {
                 self.is_late = true;
             }
-            // The frames of a writer that catches up are much later than their changes.
+            // A mark is the better time, because the frames of a writer that catches up are much
+            // later than their changes.
             let mark = frame.marks.iter().find(|mark| mark.revision >= until);
             self.reached_at.get_or_insert(mark.map_or(frame.millis, |mark| mark.millis));
         }

@@ -33,7 +33,8 @@ impl Selection {
     }
 }
 
-/// The line for a moment, by default the last one. If none has it, the highest will say why.
+/// The line that has a moment, or the current line for `None`. Fails if there are several. If none
+/// has the moment, it returns the highest line, so that the caller can say why that lacks it.
 pub fn choose(lines: &[Line], moment: Option<Moment>) -> Result<&Line, Failure> {
     let highest = lines.last().expect("there is a line");
     let candidates = match moment {
@@ -59,11 +60,12 @@ pub fn choose(lines: &[Line], moment: Option<Moment>) -> Result<&Line, Failure> 
     }
 }
 
-/// The highest line, and those that it has not clearly replaced.
+/// The lines that may be the current one: the line with the highest number, and those that it has
+/// not clearly replaced.
 pub fn newest(lines: &[Line]) -> Vec<&Line> {
     let Some((highest, others)) = lines.split_last() else { return Vec::new() };
-    // A line that went on meanwhile was copied for a drill. One with more revisions may belong to
-    // members that have come back empty.
+    // If a line went on after the highest one began, its cluster was only copied, as for a drill.
+    // If it has more revisions, the highest one may be from members that have come back empty.
     let is_replaced = |line: &Line| {
         line.number < highest.number
             && line.millis() <= highest.began_millis()

@@ -1,10 +1,16 @@
-//! Finds the revision of a time.
+//! Finds the revision of a time, for a restore.
 //!
-//! The leader's marks decide, as they do in the cluster. The times in the names of files only say
-//! where to begin reading, since they may be from the wrong clock of another member.
+//! The leader's marks decide, as they do in the cluster. They are in the frames. The last mark at
+//! or before the time is called *early*, and the first one after it *late*. Where the cluster has
+//! made no marks, the times of the frames count instead.
 //!
-//! After a clock has gone back, the names cross a time more than once. A crossing in a small step
-//! counts before one in a leap. If that leaves a doubt, the operator must give a revision.
+//! The times in the names of files only say where to begin reading, since they may be from the
+//! wrong clock of another member. A *crossing* is a place in the list of pieces at which those
+//! times pass the sought one. Its *rank* is the index of the first piece after it.
+//!
+//! After a clock has gone back, there is more than one crossing. One that the clock has run through
+//! in a small step counts before one that it has leapt across. If that leaves a doubt, the operator
+//! must give a revision.
 
 use synod_cli_support::note;
 use synod_client::moment::format_time;
@@ -21,7 +27,8 @@ use crate::catalogue::{File, Line, SKEW_MILLIS_MAX};
 const MARK_DELAY_MILLIS: u64 = 2_000;
 /// Changes without any mark for this long show that the cluster records no times.
 const UNMARKED_MILLIS_MAX: u64 = 60_000;
-/// A running writer stores a piece within this time, also for an idle cluster.
+/// The longest step that is no leap. A running writer stores a piece within this time, also for an
+/// idle cluster.
 const STEP_MILLIS_MAX: u64 = 120_000;
 
 /// What the frames around a time say about it.
@@ -35,11 +42,13 @@ struct Evidence {
     late: Option<Mark>,
     /// The time of the frame that has brought the late mark.
     late_frame_millis: u64,
-    /// The revisions that a member had up to the time, by its own clock.
+    /// The time and the member's revision of each frame that was read and is dated up to the time.
+    /// These are not marks of the leader.
     seen: Vec<Mark>,
     /// The last revision before a clock went back, after it had passed the time.
     ceiling: Option<Revision>,
-    /// The last and the highest reading of the clock up to the time.
+    /// The last and the highest of the times of pieces and frames that are not after the sought
+    /// one. They differ if a clock has gone back.
     last_millis: u64,
     highest_millis: u64,
 }
@@ -55,6 +64,7 @@ pub fn resolve(archive: &Archive, line: &Line, millis: u64) -> Result<Goal, Stri
             _ => false,
         }
     };
+    // The crossings to examine: the only one, or those in small steps, or else the leaps.
     let mut likely = Vec::from_iter(all.iter().copied().filter(|rank| all.len() == 1 || is_small(rank)));
     if likely.is_empty() {
         // A line that begins after the time has not crossed it there.
@@ -96,7 +106,8 @@ fn runs_through(archive: &Archive, before: &File, piece: &File, millis: u64) -> 
     readings.windows(2).any(|step| is_small(step[0], step[1]))
 }
 
-/// The ranks at which the names of the pieces pass a time. There is at least one.
+/// The ranks of all crossings. The places before the first piece and after the last one count too,
+/// so there is at least one.
 fn crossings(pieces: &[&File], millis: u64) -> Vec<usize> {
     let is_crossing = |rank: &usize| {
         pieces[..*rank].last().is_none_or(|piece| piece.millis <= millis)
@@ -105,7 +116,7 @@ fn crossings(pieces: &[&File], millis: u64) -> Vec<usize> {
     (0..=pieces.len()).filter(is_crossing).collect()
 }
 
-/// The goal for a time that lies before the piece with this rank.
+/// The goal for a time, according to the frames around the crossing with this rank.
 fn resolve_at(
     archive: &Archive,
     line: &Line,
@@ -128,9 +139,12 @@ fn resolve_at(
     }
     let unread = evidence.read_back(archive, before);
 
+    // The higher of the two revisions, or the only one that is known.
     let revision = evidence.early.map(|mark| mark.revision).max(evidence.unmarked());
-    // The marks before a line's first snapshot are in no piece.
+    // A snapshot can give the revision too, because the marks before a line's first snapshot are in
+    // no piece.
     let snapshot = line.snapshots.iter().rfind(|file| file.millis <= millis && evidence.admits(file));
+    // A piece that cannot be read does no harm if that snapshot has all its revisions.
     if let Some((piece, problem)) = unread
         && snapshot.is_none_or(|file| file.to.revision < piece.to.revision)
     {
@@ -142,9 +156,11 @@ fn resolve_at(
 }
 
 impl Evidence {
-    /// Reads up to the first late mark.
+    /// Reads the pieces after the crossing, up to the first late mark. It stops sooner if the clock
+    /// goes back across the time, or if the cluster makes no marks.
     fn read_on(&mut self, archive: &Archive, pieces: &[&File]) -> Result<(), String> {
         let mut first_change = None;
+        // Whether a frame was dated shortly after the time.
         let mut has_passed = false;
         for (rank, (piece, frames)) in pieces.iter().zip(archive.read(pieces)).enumerate() {
             let frames = match frames {
@@ -181,7 +197,8 @@ impl Evidence {
         Ok(())
     }
 
-    /// Reads backwards up to the first early mark. Returns the piece that was in the way, and why.
+    /// Reads the pieces before the crossing backwards, until it has an early mark or finds that the
+    /// cluster made none. If an unreadable piece stops it, it returns that piece and the reason.
     fn read_back<'f>(&mut self, archive: &Archive, pieces: &[&'f File]) -> Option<(&'f File, String)> {
         if self.early.is_some() {
             return None;
@@ -203,6 +220,7 @@ impl Evidence {
                     self.late = Some(*mark);
                     self.late_frame_millis = frame.millis;
                 }
+                // These changes got no mark until long after, so the cluster made no marks then.
                 let is_long_unmarked = frame.until > frame.after
                     && frame.millis <= self.millis
                     && frame.millis + UNMARKED_MILLIS_MAX < self.late_frame_millis;
@@ -227,8 +245,10 @@ impl Evidence {
         }
     }
 
-    /// The last revision that was seen in time, and for which the late mark does not speak. The
-    /// delay is taken between two frames, so that an error of their clock cancels out.
+    /// The highest revision that a frame shows up to the time, for a period without marks. If there
+    /// is a late mark, a frame counts only if it is not beyond that mark's revision, and the mark
+    /// came too long after it to be its regular one. That delay is taken between two frames, so
+    /// that an error of their clock cancels out.
     fn unmarked(&self) -> Option<Revision> {
         let is_unmarked = |seen: &&Mark| {
             self.late.is_none_or(|late| {
@@ -238,7 +258,8 @@ impl Evidence {
         self.seen.iter().filter(is_unmarked).map(|seen| seen.revision).max()
     }
 
-    /// Whether further reading is useless. `first_change` is the time of the first that was read.
+    /// Whether the frames have had changes but no mark for so long that further reading is useless.
+    /// `first_change` keeps the time of the first frame with changes that was read.
     fn lacks_marks(&self, frame: &Frame, first_change: &mut Option<u64>) -> bool {
         if self.early.is_some() || self.late.is_some() || frame.until == frame.after {
             return false;
@@ -251,6 +272,7 @@ impl Evidence {
     fn admits(&self, snapshot: &File) -> bool {
         let revision = snapshot.to.revision;
         let Some(late) = self.late else { return self.ceiling.is_none_or(|ceiling| revision <= ceiling) };
+        // A mark this soon after the time may be for revisions that were made before it.
         if late.millis <= self.millis.saturating_add(MARK_DELAY_MILLIS) {
             return revision <= late.revision;
         }

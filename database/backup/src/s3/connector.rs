@@ -14,16 +14,19 @@ use object_store::client::{
 use object_store::{Certificate, ClientOptions};
 use reqwest::Method;
 
-/// A request fails if nothing arrives for this long. Members hold history for twice as long.
+/// A request fails if nothing arrives for this long. Members retain history for a backup twice as
+/// long, which leaves time for another attempt.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// The library does not show the progress of an upload, so each gets the time for this rate.
+/// The library does not show the progress of an upload, so each gets as much time as it would need
+/// at this rate.
 const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 32 << 10;
-/// Some servers say nothing while they join the parts of a snapshot.
+/// The time limit for the POST that ends an upload in parts. Some servers say nothing while they
+/// join the parts of a snapshot.
 const JOINING_MAX: Duration = Duration::from_secs(900);
 
 #[derive(Debug)]
 pub struct Connector {
-    /// They are trusted beside the system's.
+    /// The certificate authorities that are trusted beside the system's.
     pub authorities: Vec<Certificate>,
     pub uses_tls: bool,
 }
@@ -33,7 +36,7 @@ impl Connector {
         let options = self.authorities.iter().cloned().fold(options, ClientOptions::with_root_certificate);
         let needs_system = self.uses_tls && self.authorities.is_empty();
         match ReqwestConnector::default().connect(&options) {
-            // It fails on a system without authorities, even if it would use none of them.
+            // The library fails on a system without authorities, even if it would use none of them.
             Err(_) if !needs_system => {
                 ReqwestConnector::default().connect(&options.with_no_system_certificates(true))
             }
@@ -51,10 +54,13 @@ impl HttpConnector for Connector {
     }
 }
 
+/// An HTTP client that gives each request a time limit that suits it.
 #[derive(Debug)]
 struct Watched {
-    /// Its limit on silence would also count the time in which a body is sent.
+    /// The client for requests without a body. It has a limit on silence.
     downloads: HttpClient,
+    /// The client for the others. It has no such limit, which would also count the time in which
+    /// the body is sent.
     uploads: HttpClient,
 }
 

@@ -29,8 +29,9 @@ const CREDENTIAL_VARIABLES: [&str; 5] = [
 const PROFILE_VARIABLES: [&str; 2] = ["AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE"];
 
 pub struct Bucket {
+    /// The client that sends no checksums with uploads, since some servers refuse them.
     plain: AmazonS3,
-    /// It sends checksums with uploads. Object Lock needs them, and some servers refuse them.
+    /// The client that sends them, for a bucket with Object Lock, which needs them.
     checked: AmazonS3,
     prefix: Path,
     /// The host and the port of a server other than Amazon's.
@@ -41,7 +42,7 @@ impl Bucket {
     /// Makes no request yet.
     pub fn open(bucket: &str, prefix: &str) -> Result<Bucket, Failure> {
         refuse_profiles(|name| env::var_os(name).is_some_and(|value| !value.is_empty()))?;
-        // An error means that it is installed already.
+        // An error means that the process has a default provider already.
         let _ = rustls::crypto::CryptoProvider::clone(&synod_transport::provider()).install_default();
         let mut builder = AmazonS3Builder::from_env()
             .with_bucket_name(bucket)
@@ -49,11 +50,11 @@ impl Bucket {
             // An endpoint with `http://` says clearly enough that it has no TLS.
             .with_allow_http(true);
         if env::var_os("AWS_TIMEOUT").is_none() {
-            // The connector notices a stalled request much sooner.
+            // This limit is for a whole request. The connector notices a stalled one much sooner.
             builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "2h");
         }
         if env::var_os("AWS_DISABLE_BULK_DELETE").is_none() {
-            // Every server can delete single objects.
+            // Every server can delete single objects, so that is the safe default.
             builder = builder.with_disable_bulk_delete(true);
         }
 
@@ -90,6 +91,7 @@ impl Bucket {
         }
     }
 
+    /// Lists the objects whose names have this `beginning`, with their paths relative to `folder`.
     async fn list_from(&self, folder: &str, beginning: &str) -> object_store::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
         let mut page_token = None;
@@ -120,6 +122,7 @@ fn refuse_profiles(is_set: impl Fn(&str) -> bool) -> Result<(), Failure> {
     }
 }
 
+/// The certificate authorities in `AWS_CA_BUNDLE`; none if that is not set.
 fn authorities() -> Result<Vec<Certificate>, Failure> {
     let Some(path) = env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty()) else {
         return Ok(Vec::new());

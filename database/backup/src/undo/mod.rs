@@ -1,4 +1,8 @@
 //! `synod undo`: puts the keys of a prefix back as they were, in a cluster that serves.
+//!
+//! It reads the keys as they were (`--to`), as they are, and perhaps at the end of the mistake
+//! (`--until`). From these, `plan.rs` makes a step for each key that differs. After a *preview* of
+//! the steps, each key is written by a transaction that fails if the key has changed since.
 
 mod plan;
 mod report;
@@ -129,6 +133,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         print(&format!("{heading}\n{}", report::preview(&steps, first_deletion)))?;
     }
 
+    // The newest revision that the undo has written; 0 while there is none.
     let last = Cell::new(0);
     let mut result = Ok(());
     if count > 0 && !arguments.dry_run {
@@ -202,6 +207,7 @@ fn read_backup(
     Ok(State { keys, revision: restore.revision() })
 }
 
+/// The ids of those leases of `keys` that the cluster no longer has.
 async fn ended_leases(client: &Client, keys: &Keys) -> Result<BTreeSet<i64>, Failure> {
     let (_, channel) = client.connect(0).await?;
     let ask = async |id| {
@@ -216,7 +222,9 @@ async fn ended_leases(client: &Client, keys: &Keys) -> Result<BTreeSet<i64>, Fai
     Ok(found.into_iter().flatten().collect())
 }
 
-/// Finds by bisection a revision that has deleted a key. The audit log has the same revision.
+/// A sentence that names a revision which has deleted the key, so that the user can look it up in
+/// the audit log. It bisects between a revision at which the key was `present`, and one at which it
+/// was `gone`. `None` if a read fails.
 async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut gone: i64) -> Option<String> {
     while gone - present > 1 {
         let request = RangeRequest {
@@ -236,8 +244,9 @@ async fn describe_deletion(client: &Client, key: &Bytes, mut present: i64, mut g
     Some(format!("The first was deleted by revision {gone}{}.", time.unwrap_or_default()))
 }
 
-/// Gives each key a revision of its own, because Kubernetes resumes a watch by an object's
-/// revision. `last` gets the newest revision that was written.
+/// Takes the steps that write, and changes the fate of those that the cluster refuses. Each key
+/// gets a revision of its own, because Kubernetes resumes a watch by an object's revision. `last`
+/// gets the newest revision that was written.
 async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Result<(), Failure> {
     let (_, channel) = client.connect(0).await?;
     let done = Cell::new(0);
@@ -261,7 +270,8 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
             {
                 return Err(client::failure_of(&status).within(&client::words::key(&step.key)));
             }
-            // The comparison makes it safe to repeat.
+            // After a timeout, a lost connection or a refused token, the call is repeated with
+            // failover and login. The transaction's comparison makes that safe.
             _ => {
                 client
                     .call(Repeat::Allowed, async |other| client::kv(other).txn(request.clone()).await)
@@ -269,6 +279,7 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
             }
         };
         let revision = answer.header.unwrap_or_default().revision;
+        // A repeated transaction fails if its first attempt has written the key.
         if answer.succeeded || has_found_version(answer, step) {
             last.update(|last| last.max(revision));
         } else {
@@ -297,7 +308,8 @@ fn has_found_version(answer: TxnResponse, step: &Step) -> bool {
     false
 }
 
-/// The server refuses a request in one way, and gRPC a much larger one in another.
+/// Whether an error says that the request was too large. The server has one text for that, and gRPC
+/// another for a much larger request.
 fn is_too_large(message: &str) -> bool {
     message.ends_with("request is too large") || message.contains("received message larger than max")
 }

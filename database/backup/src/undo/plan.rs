@@ -8,7 +8,8 @@ use synod_storage::mvcc::KeyValue;
 /// The keys of a prefix at one revision.
 pub type Keys = BTreeMap<Bytes, KeyValue>;
 
-/// What happens to a key that is not as it was.
+/// What happens to a key that is not as it was. The first three fates write the key, and the others
+/// say why it is left alone. `Fate::writes` depends on this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
     ComesBack,
@@ -18,6 +19,7 @@ pub enum Fate {
     IsNew,
     /// It has changed after the end of the mistake.
     HasChangedSince,
+    /// The lease that it had has ended.
     HasLostLease,
     /// It is a client's place in a lock or an election, which only that client may take or give up.
     IsOfLock,
@@ -38,12 +40,13 @@ impl Fate {
     }
 }
 
+/// The decision about one key.
 pub struct Step {
     pub key: Bytes,
     pub fate: Fate,
     /// The key's revision in the preview; 0 if it was missing.
     pub revision: i64,
-    /// The value and the lease that it gets.
+    /// The value and the lease that the key gets; `None` if it did not exist then.
     pub version: Option<(Bytes, i64)>,
 }
 
@@ -52,7 +55,9 @@ pub struct Rules<'a> {
     pub at_end: Option<&'a Keys>,
     /// The leases of the earlier keys that have ended.
     pub ended_leases: &'a BTreeSet<i64>,
+    /// Whether keys that were created later are undone too (`--delete-new`).
     pub deletes_new: bool,
+    /// Whether keys whose leases have ended come back without one (`--without-leases`).
     pub drops_leases: bool,
 }
 

@@ -6,7 +6,7 @@ use synod_client::words::{self, counted, verb};
 
 use super::plan::{Fate, Step};
 
-/// The keys that are named for each fate. The JSON has all.
+/// The most keys that the text names for each fate. The JSON has all.
 const NAMED_MAX: usize = 10;
 
 /// How a fate is reported.
@@ -18,7 +18,7 @@ struct Wording {
     many: &'static str,
 }
 
-/// In the order of the preview's paragraphs.
+/// The wording of each fate, in the order of the preview's paragraphs.
 const FATES: [Wording; 9] = [
     Wording { fate: Fate::ComesBack, json_name: "comes_back", one: "comes back", many: "come back" },
     Wording {
@@ -80,6 +80,8 @@ fn paragraph(steps: &[Step], Wording { fate, one, many, .. }: Wording) -> String
     text
 }
 
+/// The text before the confirmation. `first_deletion` is a sentence about when the first key that
+/// comes back was deleted.
 pub fn preview(steps: &[Step], first_deletion: Option<String>) -> String {
     let [mut text, others @ ..] = FATES.map(|wording| paragraph(steps, wording));
     // The first paragraph is about the keys that come back.
@@ -93,6 +95,7 @@ pub fn preview(steps: &[Step], first_deletion: Option<String>) -> String {
     text
 }
 
+/// The text after the writes. `reverse` is the command that undoes them, if there were any.
 pub fn outcome(steps: &[Step], reverse: Option<String>, is_complete: bool) -> String {
     let failed = FATES.into_iter().filter(|wording| wording.fate.is_failure());
     let mut text = String::from_iter(failed.map(|wording| paragraph(steps, wording)));
@@ -112,6 +115,7 @@ pub fn reverse(prefix: &[u8], before: i64, last: i64) -> String {
     let escaped =
         |byte: &u8| if is_plain(byte) { char::from(*byte).to_string() } else { format!("\\x{byte:02x}") };
     let word: String = prefix.iter().map(escaped).collect();
+    // In a shell's `$'…'`, each `\xNN` stands for its byte.
     let word = if prefix.iter().all(is_plain) { word } else { format!("$'{word}'") };
     format!("synod undo --prefix={word} --to {before} --until {last} --delete-new")
 }

@@ -44,7 +44,7 @@ pub struct Arguments {
 #[derive(Clone, Copy, Debug)]
 struct Keep {
     period: Duration,
-    /// Other tools read `6m` as six months.
+    /// Whether it was written like `6m`, which other tools read as six months.
     may_mean_months: bool,
 }
 
@@ -70,6 +70,7 @@ impl Arguments {
             return Ok(stored.unwrap_or(KEEP_DEFAULT));
         };
         let minutes = period.as_secs() / 60;
+        // A shorter period deletes files, so it is refused if it may be a misunderstanding.
         match stored.filter(|stored| period < *stored).map(period_words) {
             Some(longer) if may_mean_months => {
                 return Err(Failure::usage(format!(
@@ -87,7 +88,8 @@ impl Arguments {
         Ok(period)
     }
 
-    /// The fingerprint of the keys. A forgotten flag must not put secrets into the target.
+    /// The fingerprint of the public keys; 0 without encryption. Fails if `former` is encrypted and
+    /// no flag says how to go on, because a forgotten flag must not put secrets into the target.
     pub fn keys(&self, former: Option<&Line>) -> Result<u64, Failure> {
         if self.encrypt_to.is_empty() && !self.no_encryption && former.is_some_and(Line::is_encrypted) {
             return Err(Failure::usage(

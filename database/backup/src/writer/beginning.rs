@@ -1,4 +1,8 @@
 //! Decides whether a writer continues a line or begins one, and tells the cluster and the target.
+//!
+//! The cluster has a record for each of its backups, with the id of the line. That line goes on if
+//! the record vouches for all its files. Otherwise the cluster was restored or has lost entries,
+//! and a new line begins.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -22,7 +26,8 @@ struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    /// `index` is the cluster's position in its log.
+    /// Matches the target's lines with the cluster's records. `index` is the cluster's position in
+    /// its log.
     fn find(lines: &'a [Line], records: &'a [Record], index: u64) -> Origin<'a> {
         let record_of = |line: &Line| records.iter().find(|record| record.line == line.id);
         let known = lines.iter().rfind(|line| record_of(line).is_some());
@@ -64,18 +69,22 @@ impl<'a> Origin<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Continues the cluster's line, or begins one. Also returns the end of its pieces.
+    /// Continues the cluster's line, or begins one. Also returns the end of its pieces, which is
+    /// `None` if there is nothing to continue from. `is_first` says that the process has just
+    /// started.
     pub(super) async fn begin(
         job: Job<'a>,
         is_first: bool,
     ) -> Result<(Writer<'a>, Option<Position>), Failure> {
         let Job { arguments, client, target, .. } = job;
-        // A writer that still runs reports before it stores, so the records must be read last.
+        // A writer that still runs updates the record before it stores a file. The records are read
+        // after the listing, or such a file could look like history that the cluster has lost.
         let lines = target.settled_lines().await?;
         let records = cluster::records(client, None).await?;
         let records = Vec::from_iter(records.into_iter().map(|(record, _age)| record));
         let index = cluster::frame(client, &cluster::PRESENT).await?.index;
         let origin = Origin::find(&lines, &records, index);
+        // The record that this writer's own will replace, because it names the same target.
         let replaced = records.iter().find(|record| record.target == target.place && !record.is_inherited());
         if origin.known.is_none() && !(arguments.new_line && is_first) {
             check_unknown(&target.name, &lines, replaced, is_first)?;
@@ -96,6 +105,7 @@ impl<'a> Writer<'a> {
         let (clock, now) = read_clock(job).await?;
         let record = Record {
             line: line.id,
+            // The id 0 marks an inherited record.
             writer: synod_transport::random().max(1),
             target: target.place.clone(),
             has_snapshot: base.is_some(),
@@ -150,6 +160,7 @@ impl<'a> Writer<'a> {
 }
 
 impl Base {
+    /// The base for a snapshot that the line has already. `now` is the leader's time.
     fn found(line: &Line, file: &File, now: u64, snapshot_every: Duration) -> Base {
         let age = Duration::from_millis(now.saturating_sub(file.millis));
         // A snapshot from the future may be of any age.
@@ -168,15 +179,16 @@ impl Base {
     }
 }
 
-/// Whether a line may begin unasked in a target that has none of the cluster's. `replaced` is the
-/// cluster's record of that place.
+/// Fails unless a line may begin without `--new-line` in a target that has none of the cluster's.
+/// `replaced` is the cluster's record for that target.
 fn check_unknown(
     name: &str,
     lines: &[Line],
     replaced: Option<&Record>,
     is_first: bool,
 ) -> Result<(), Failure> {
-    // A writer of 0.1.4 has replaced the record of the old line before the new one had a file.
+    // A record without files is accepted, because a writer of 0.1.4 replaced the record of the old
+    // line before the new line had a file.
     let is_begun = replaced.is_some_and(|record| !has_files(record));
     let is_unused = lines.iter().all(Line::is_empty);
     if !is_begun && !is_unused {
@@ -186,7 +198,8 @@ fn check_unknown(
              ended with `synod backup forget`, choose another target, or add --new-line"
         )));
     }
-    // A new line would replace the record, and the disk would be a stranger on its return.
+    // The disk may only be unmounted. A new line would replace the record, so the cluster would not
+    // know its backup when the disk returns.
     if is_first && is_unused && replaced.is_some_and(has_files) {
         return Err(Failure::usage(format!(
             "the cluster has a backup in {name}, but its files are not there. Mount its disk, or add \
@@ -196,6 +209,7 @@ fn check_unknown(
     Ok(())
 }
 
+/// Whether the record says that its writer has stored anything.
 fn has_files(record: &Record) -> bool {
     record.has_snapshot || record.saved > 0
 }
@@ -209,6 +223,7 @@ async fn read_clock(job: Job<'_>) -> Result<(LeaderClock, u64), Failure> {
     Ok((clock, now))
 }
 
+/// Makes this the cluster's record of the backup. A writer that still runs then stops.
 async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
     let records = cluster::records(job.client, Some(RecordChange::Begin(record.clone()))).await?;
     if records.iter().any(|(stored, _age)| stored.line == record.line) {
@@ -219,13 +234,16 @@ async fn register(job: Job<'_>, record: &Record) -> Result<(), Failure> {
     )))
 }
 
-/// Whether the writer of a line goes on beside an earlier one that grows, as that of 0.1.4 did.
+/// Whether the writer of `line` goes on although an earlier line still grows. `--new-line`
+/// (`has_flag`) chooses that, and the settings remember it. A line with files but no settings is
+/// from 0.1.4, whose writer always went on.
 fn is_shared(line: &Line, all: &[Line], has_flag: bool) -> bool {
     let is_chosen = has_flag && all.iter().any(|other| other.number < line.number);
     is_chosen || line.settings().map_or(!line.is_empty(), |settings| settings.is_shared)
 }
 
-/// The settings of the line from now on.
+/// Completes the wanted `settings`, and returns those that the line has from now on. They are
+/// stored at once only for a new line or new public keys.
 async fn settle(job: Job<'_>, line: &Line, mut settings: Settings) -> Result<Settings, Failure> {
     let former = line.settings().unwrap_or_default();
     let has_other_keys = !line.is_empty() && !line.is_sealed_with(settings.keys);
@@ -246,7 +264,8 @@ async fn settle(job: Job<'_>, line: &Line, mut settings: Settings) -> Result<Set
     Ok(settings)
 }
 
-/// Of two clusters that begin at once, at least the later one sees the other's settings.
+/// Fails if another line has the number of this new one. The line's settings are stored already, so
+/// of two clusters that begin at once, at least the later one sees the other.
 async fn claim_number(job: Job<'_>, line: &Line) -> Result<(), Failure> {
     let lines = job.target.lines().await?;
     if lines.iter().all(|other| other.number != line.number || other.id == line.id) {

@@ -11,7 +11,9 @@ const FORGET_AFTER: Duration = Duration::from_secs(2 * 3_600);
 
 #[derive(Default)]
 pub struct Brake {
+    /// When the last loss was noticed.
     lost_at: Option<Instant>,
+    /// How long after that no snapshot is taken.
     pause: Duration,
 }
 
@@ -24,6 +26,7 @@ impl Brake {
         self.pause
     }
 
+    /// Whether the pause still lasts.
     pub fn holds(&self, now: Instant) -> bool {
         self.lost_at.is_some_and(|at| now < at + self.pause)
     }

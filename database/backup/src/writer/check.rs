@@ -14,7 +14,7 @@ use super::neighbours::Neighbours;
 use super::{Base, End, Trouble, Writer};
 use crate::catalogue::{File, Line, Note};
 
-/// The writes of changes between two checks.
+/// The time between two checks, as a multiple of `--every`.
 const CHECK_FACTOR: u32 = 30;
 const CHECK_EVERY_MAX: Duration = Duration::from_secs(30);
 
@@ -24,7 +24,8 @@ impl Writer<'_> {
         let mut trouble = Trouble::default();
         let mut metrics = Metrics::default();
         let mut neighbours = Neighbours::default();
-        // A listing may lag, so it needs only what had been saved at the check before.
+        // The revision that the listing must reach. A listing may lag, so this is only what had
+        // been saved at the check before.
         let mut expected = 0;
         loop {
             let saved = self.record.borrow().saved;
@@ -57,12 +58,15 @@ impl Writer<'_> {
         (self.job.arguments.every * CHECK_FACTOR).min(CHECK_EVERY_MAX)
     }
 
-    /// Asks for a new snapshot if a restore of the last moment would fail. Returns the listing.
+    /// Lists the target, and returns its lines. Makes a new snapshot due if a restore of the
+    /// revision `saved` would fail, or if an operator has asked for one. Also stores the line's
+    /// settings if the target lacks them.
     async fn check(&self, saved: Revision) -> Result<Vec<Line>, Failure> {
         let target = self.job.target;
         let base = self.connected_base().filter(|base| base.listed_by <= Instant::now());
         let defect_in = |lines: &[Line]| base.and_then(|base| defect(self.own_line(lines), base, saved));
         let mut lines = target.lines().await?;
+        // A single listing can show a false gap while pieces are being merged.
         if defect_in(&lines).is_some() {
             lines = target.settled_lines().await?;
         }
@@ -77,6 +81,7 @@ impl Writer<'_> {
                 let text = format!("the backup cannot be restored, so a new snapshot follows: {defect}");
                 tracing::warn!(?pause, "{text}");
                 self.job.note_error(&text);
+                // Without a base, `upkeep` takes a new snapshot.
                 self.base.set(None);
                 // A snapshot of 0.1.4 has no stored size, so only this writer knows of the change.
                 if own.and_then(|line| listed(line, base)).is_some_and(|file| file.bytes != base.bytes) {
@@ -97,7 +102,9 @@ impl Writer<'_> {
         lines.iter().find(|line| line.id == self.line.id)
     }
 
-    /// Of two clusters that write to one target, the later one leaves. It is probably a copy.
+    /// Fails if this writer has to leave the target to the `other` line, which still grows. Of two
+    /// clusters that write to one target, the one with the later line leaves, since it is probably
+    /// a copy.
     fn share_with(&self, other: &Line) -> Result<(), Failure> {
         let problem =
             format!("another cluster still writes line {} in {}", other.number, self.job.target.name);
@@ -112,6 +119,7 @@ impl Writer<'_> {
     }
 }
 
+/// The file of the writer's snapshot in a listed line.
 fn listed(line: &Line, base: Base) -> Option<&File> {
     line.snapshots.iter().find(|file| file.to == base.at && file.millis == base.millis)
 }

@@ -1,7 +1,8 @@
-//! The leader's time, as far as its marks show it.
+//! Estimates the leader's time, with which the writer dates its files.
 //!
 //! A frame has the time of whichever member has answered. That is more exact than a mark, and the
-//! only time that an idle cluster has. So it is used while the marks do not contradict it.
+//! only time that an idle cluster has. So it is used while the marks do not contradict it. The
+//! newest mark and the time that has passed since it appeared give bounds for the leader's time.
 
 use std::time::Duration;
 
@@ -18,7 +19,9 @@ const AGREEMENT_MILLIS: u64 = 2_000;
 /// A member's time, with this machine's clocks around the request.
 #[derive(Clone, Copy)]
 pub struct Reading {
+    /// The member's time in its answer.
     pub millis: u64,
+    /// This machine's wall clock when the answer came.
     pub own_millis: u64,
     pub asked: Instant,
     pub answered: Instant,
@@ -34,12 +37,15 @@ pub struct LeaderClock {
 /// The newest mark, and the period in which it was committed.
 struct Anchor {
     mark: Mark,
+    /// The beginning of the last request whose answer lacked the mark; `None` if the first had it.
     absent_at: Option<Instant>,
+    /// When the first answer with the mark came.
     present_at: Instant,
 }
 
 impl LeaderClock {
-    /// Takes the newest mark of an answer that had all new ones.
+    /// Takes the newest mark of an answer, or `None` if it has no new one. The answer must have had
+    /// all new marks.
     pub fn observe(&mut self, newest: Option<Mark>, reading: Reading) {
         if let Some(mark) = newest
             && self.anchor.as_ref().is_none_or(|anchor| anchor.mark.revision < mark.revision)
@@ -49,13 +55,18 @@ impl LeaderClock {
         self.looked_at = Some(reading.asked);
     }
 
-    /// The leader's time at a reading.
+    /// The leader's time at a reading. It is the member's time if that is plausible, and otherwise
+    /// the earliest time that the newest mark allows.
     pub fn time(&self, reading: Reading) -> u64 {
         let Some(Anchor { mark, absent_at, present_at }) = self.anchor else { return reading.millis };
         let after_mark = |time: Duration| mark.millis.saturating_add(time.as_millis() as u64);
         let age = reading.asked.saturating_duration_since(present_at);
+        // The leader made the mark before `present_at`, and at most `COMMIT_MAX` before
+        // `absent_at`.
         let earliest = after_mark(age);
         let latest = absent_at.map_or(u64::MAX, |at| after_mark(reading.answered - at + COMMIT_MAX));
+        // A mark that is old, or of unknown age, is overruled if the member's clock agrees with
+        // this machine's.
         let is_stale = absent_at.is_none() || age > STALE_AFTER;
         let is_confirmed = is_stale && reading.millis.abs_diff(reading.own_millis) <= AGREEMENT_MILLIS;
         if is_confirmed || (earliest..=latest).contains(&reading.millis) { reading.millis } else { earliest }

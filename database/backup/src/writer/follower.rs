@@ -1,4 +1,8 @@
 //! Fetches frames, and stores each as a piece.
+//!
+//! A *step* fetches one frame, enters its last revision into the cluster's record as `fetched`,
+//! stores the piece, and then enters that revision as `saved`. Because of this order, no file is
+//! ever ahead of the record. A member whose record is behind has another history: it has *forked*.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -20,22 +24,23 @@ use crate::encryption::Sealer;
 use crate::target::Proof;
 use crate::{cluster, piece};
 
-/// An idle cluster gets an empty piece so often, which shows that the backup is complete.
+/// An idle cluster gets an empty piece at this interval, which shows that the backup is complete.
 const IDLE_PIECE_EVERY: Duration = Duration::from_secs(60);
-/// A list of all leases is fetched a second later for so many of them.
+/// The pause between two lists of all leases is one second for each this many leases.
 const LEASES_PER_SECOND: usize = 5_000;
-/// So many pieces, or pieces of so many bytes, are replaced by one.
+/// The small pieces are replaced by one when they reach this number, or `MERGED_BYTES`.
 const MERGED_PIECES: usize = 256;
 const MERGED_BYTES: usize = 16 << 20;
-/// Fewer pieces are large enough as they are.
+/// If fewer pieces than this reach `MERGED_BYTES`, they are large enough and stay as they are.
 const MERGED_PIECES_MIN: usize = 16;
-/// The time for an endpoint to say whether it has the line's history, and how long one that does
-/// not answer keeps a new line from beginning.
+/// The time that an endpoint gets to say whether it has the line's history.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// How long an endpoint that does not answer keeps a new line from beginning.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub struct Follower<'w> {
     writer: &'w Writer<'w>,
+    /// A copy of the job's client, whose endpoints are rotated after each failure.
     client: Client,
     /// The member that has served the last step. Each new one costs a login.
     member: Option<Member>,
@@ -43,10 +48,13 @@ pub struct Follower<'w> {
     doubted_at: Option<Instant>,
     /// The end of the pieces; `None` at the beginning and after a gap.
     position: Option<Position>,
+    /// The request for the next frame, which says what the pieces have already.
     wanted: Wanted,
-    /// The leases that the pieces have; `None` before a list of all.
+    /// The leases that the pieces have, with their seconds to live; `None` before a list of all.
     leases: Option<BTreeMap<LeaseId, i64>>,
+    /// When the last list of all leases came.
     listed_at: Instant,
+    /// When the last piece was stored.
     stored_at: Instant,
     /// The time up to which the pieces have all revisions.
     complete_millis: u64,
@@ -81,6 +89,8 @@ impl From<Failure> for Halt {
 }
 
 impl<'w> Follower<'w> {
+    /// `position` is the end of the line's pieces. The mark of its revision may not be stored yet,
+    /// so it is asked for again. Without a position, the first frame needs no marks.
     pub fn new(writer: &'w Writer<'w>, position: Option<Position>) -> Follower<'w> {
         Follower {
             writer,
@@ -97,7 +107,8 @@ impl<'w> Follower<'w> {
         }
     }
 
-    /// Ends after a step that has begun while `is_stopping`, and has reached the newest revision.
+    /// Takes steps until the line ends. Once `is_stopping` is set, it ends after a step that has
+    /// begun since, and has reached the newest revision.
     pub async fn run(&mut self, is_stopping: &Cell<bool>) -> End {
         let mut trouble = Trouble::default();
         loop {
@@ -118,6 +129,7 @@ impl<'w> Follower<'w> {
                     Err(failure)
                 }
             };
+            // A writer that is behind goes on at once. The sleep is in parts to notice a stop.
             let rests = result == Ok(true);
             trouble.report(self.writer.job, result.map(drop)).await;
             while rests && !is_stopping.get() && Instant::now() < next {
@@ -126,7 +138,8 @@ impl<'w> Follower<'w> {
         }
     }
 
-    /// Takes a step, and keeps its member unless it has failed.
+    /// Takes a step, and keeps its member for the next one unless it has failed. Returns what
+    /// `step` does.
     async fn step_at_member(&mut self) -> Result<bool, Halt> {
         let member = match self.member.take() {
             Some(member) => member,
@@ -141,8 +154,9 @@ impl<'w> Follower<'w> {
         Ok(is_current)
     }
 
-    /// A `stranger` has another history. The line ends only if its own cluster is gone: a copy
-    /// that was restored at one of the endpoints must not take the backup away from it.
+    /// Decides what follows when the member `stranger` has another history. The line ends only if
+    /// its own cluster is gone: a copy that was restored at one of the endpoints must not take the
+    /// backup away from it.
     async fn confirm_fork(&mut self, stranger: &Member) -> Halt {
         let writer = self.writer;
         let others = writer.job.client.each().filter(|(endpoint, _)| *endpoint != stranger.endpoint);
@@ -165,7 +179,8 @@ impl<'w> Follower<'w> {
         )))
     }
 
-    /// Returns whether the backup has reached the revision that the cluster had.
+    /// Fetches and stores one frame. Returns whether the backup has reached the revision that the
+    /// member had.
     async fn step(&mut self, member: &Member) -> Result<bool, Halt> {
         let pause = self.leases.as_ref().map(|all| (all.len() / LEASES_PER_SECOND) as u64);
         self.wanted.lists_leases = pause.is_none_or(|seconds| self.listed_at.elapsed().as_secs() >= seconds);
@@ -173,7 +188,8 @@ impl<'w> Follower<'w> {
         let fetched = timed(cluster::frame(&member.client, &self.wanted), |frame| frame.millis).await;
         let (mut frame, reading) = match fetched {
             Err(failure) if failure.message.as_deref() == Some(COMPACTED) => {
-                // A restored cluster has compacted everything, and needs a new line instead.
+                // A restored cluster has compacted everything too, but needs a new line and not a
+                // gap. This report of the unchanged record ends the line in that case.
                 let record = self.writer.record.borrow().clone();
                 self.report(member, record).await?;
                 let revision = self.wanted.after;
@@ -203,11 +219,14 @@ impl<'w> Follower<'w> {
         }
 
         let is_current = frame.until == frame.revision;
+        // A frame that stops short of the member's revision does not advance the complete time.
         let millis = if is_current { frame.millis } else { self.complete_millis };
         if !frame.is_empty() || self.stored_at.elapsed() > IDLE_PIECE_EVERY {
             let record = self.writer.record.borrow().clone();
+            // At the beginning and after a gap, the backup goes on from where this frame begins.
             let saved = if self.position.is_some() { record.saved } else { frame.after };
-            // A target that is gone fails the piece, so the report after it would never be sent.
+            // This report must carry bad news too. If the target is gone, the piece fails, and the
+            // report after it is never sent.
             let has_snapshot = record.has_snapshot && self.position.is_some() && self.writer.is_sound();
             let fetched = record.fetched.max(frame.until);
             self.report(member, Record { fetched, saved, has_snapshot, ..record }).await?;
@@ -235,9 +254,10 @@ impl<'w> Follower<'w> {
         self.small = SmallPieces::default();
     }
 
-    /// Checks that the record at a member is this writer's. If `record` is news, it replaces that
-    /// first.
+    /// Sends `record` to a member if it is news, and checks that the member then has it. Ends the
+    /// line if the member has another writer's record, or another history.
     async fn report(&self, member: &Member, record: Record) -> Result<(), Halt> {
+        // The cluster ignores the report unless its record has fetched this much.
         let least = self.writer.record.borrow().fetched;
         let is_news = *self.writer.record.borrow() != record;
         let change = is_news.then(|| RecordChange::Report(record.clone(), least));
@@ -258,6 +278,8 @@ impl<'w> Follower<'w> {
         }
     }
 
+    /// Stores a frame as a piece with the time `millis`, and notes what the next frame can leave
+    /// out.
     async fn store(&mut self, frame: &Frame, millis: u64) -> Result<(), Failure> {
         let from = self.position.unwrap_or(Position { revision: frame.after, index: frame.index });
         let to = Position { revision: frame.until, index: frame.index }.join(from);
@@ -272,6 +294,7 @@ impl<'w> Follower<'w> {
 
         self.wanted.marked = match frame.marks.last() {
             Some(mark) => mark.revision,
+            // The initial `i64::MAX` must give way, or no mark would ever be sent.
             None => self.wanted.marked.min(frame.until),
         };
         if let Some((version, _)) = &frame.users {
@@ -316,6 +339,7 @@ impl<'w> Follower<'w> {
         Ok(())
     }
 
+    /// Makes a piece of encoded frames, encrypts it if there are keys, and writes it to the target.
     async fn put(&self, from: Position, to: Position, millis: u64, frames: &[u8]) -> Result<Stored, Failure> {
         let Writer { line, job: Job { target, recipients, .. }, .. } = self.writer;
         let path = line.piece_path(from, to, millis, self.writer.is_encrypted());

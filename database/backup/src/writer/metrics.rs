@@ -13,11 +13,14 @@ use tempfile::NamedTempFile;
 
 use crate::catalogue::Line;
 
+/// The values in the file. Times are in milliseconds since 1970, and 0 stands for none.
 #[derive(Default)]
 pub struct Metrics {
     pub is_restorable: bool,
+    /// The failed attempts since the process has started.
     pub failures: u64,
     snapshot_millis: u64,
+    /// The time of the last moment that can be restored.
     last_millis: u64,
     pub verified_millis: u64,
     bytes: u64,
@@ -34,7 +37,7 @@ impl Metrics {
         self.bytes = line.bytes();
     }
 
-    /// Replaces the file at once, so that a reader never sees half of it.
+    /// Replaces the file atomically, so that a reader never sees half of it.
     pub fn write(&self, path: &Path) -> Result<(), Failure> {
         let write = || -> io::Result<()> {
             let mut file = NamedTempFile::new_in(path.parent().unwrap_or(Path::new(".")))?;

@@ -2,8 +2,11 @@
 //!
 //! [`follower`] stores the changes, [`upkeep`] the snapshots and hashes, and [`check`] looks at
 //! what the target holds. All repeat what has failed, and [`reporter`] tells the cluster about it.
-//! The writer keeps no state of its own: the target's files and the cluster's record say where to
-//! go on ([`beginning`]).
+//! The four are futures of one task, and share a `Writer` through its cells.
+//!
+//! The writer keeps no state of its own: the target's files and the cluster's [`Record`] say where
+//! to go on ([`beginning`]). A revision enters the record, as `fetched`, before any file has it. So
+//! a cluster whose record is behind the files has lost history, and gets a new line.
 
 mod arguments;
 mod beginning;
@@ -39,8 +42,11 @@ use crate::{cluster, encryption};
 
 /// The longest period for `--every`.
 const EVERY_MAX: Duration = Duration::from_secs(30);
+/// The pause after a failure. It grows by this much with each further failure in a row, up to
+/// `RETRY_FACTOR_MAX` times this.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 const RETRY_FACTOR_MAX: u32 = 8;
+/// A reason that keeps recurring is logged once in this time.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 /// The most different reasons that are logged within that time.
 const REASONS_MAX: usize = 4;
@@ -48,7 +54,8 @@ const REASONS_MAX: usize = 4;
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 /// The report that follows them gets this long.
 const LAST_REPORT_WITHIN: Duration = Duration::from_secs(1);
-/// After so many failed snapshots or checks in a row, the cluster is told that it lacks a snapshot.
+/// After this many failed snapshots or checks in a row, the record says that the backup has no
+/// snapshot, so that the cluster shows a problem.
 const FAILURES_MAX: u32 = 3;
 
 /// Why a writer leaves its line.
@@ -56,6 +63,7 @@ enum End {
     /// The cluster's history differs from the line's, or its record is gone.
     Forked,
     Failed(Failure),
+    /// A signal has told the process to stop.
     Stopped,
 }
 
@@ -65,6 +73,7 @@ struct Job<'a> {
     arguments: &'a Arguments,
     client: &'a Client,
     target: &'a Target,
+    /// The public keys of `--encrypt-to`; empty without encryption.
     recipients: &'a [Recipient],
     errors: &'a RefCell<Errors>,
 }
@@ -73,6 +82,7 @@ struct Job<'a> {
 #[derive(Default)]
 struct Errors {
     failed_attempts: u64,
+    /// The text of the last error.
     last: String,
     /// The time of the last error, as in the log; 0 without one.
     last_millis: u64,
@@ -90,7 +100,8 @@ impl Job<'_> {
 /// The writer of one line.
 struct Writer<'a> {
     job: Job<'a>,
-    /// It has no files, and only gives them their names.
+    /// The line's number and id, from which the names of files are made. Its lists of files are
+    /// empty.
     line: Line,
     settings: Settings,
     clock: RefCell<LeaderClock>,
@@ -98,16 +109,17 @@ struct Writer<'a> {
     record: RefCell<Record>,
     /// The position since which the pieces have no gap; `None` before the first one.
     unbroken_since: Cell<Option<Position>>,
+    /// The newest snapshot; `None` if there is none, or if it has proved unusable.
     base: Cell<Option<Base>>,
     /// The bytes of the pieces since that snapshot began.
     later_bytes: Cell<u64>,
-    /// The failures since the last success.
+    /// The numbers of snapshots and of checks that have failed in a row.
     failed_snapshots: Cell<u32>,
     failed_checks: Cell<u32>,
     brake: RefCell<Brake>,
     /// The time of the last verification that the target lists; 0 without one.
     verified_millis: Cell<u64>,
-    /// How often it has reported its state.
+    /// The number of reports of the writer's state so far, which is the serial of the last one.
     reports: Cell<u64>,
 }
 
@@ -120,9 +132,9 @@ struct Base {
     bytes: u64,
     /// Whether a damaged member has left keys out.
     lacks_keys: bool,
-    /// When the next one is taken, whatever the clocks say by then.
+    /// When the next snapshot is due, whatever the wall clocks say by then.
     due_at: Instant,
-    /// From when a listing must have it. Those of some stores lag.
+    /// From when on a listing must show the snapshot. The listings of some stores lag.
     listed_by: Instant,
 }
 
@@ -139,6 +151,7 @@ pub async fn run(client: &Client, arguments: &Arguments) -> Result<Exit, Failure
 
     let mut signals = Signals::listen()?;
     let mut trouble = Trouble::default();
+    // Whether the process has yet to begin its first line. Each turn of the loop writes one line.
     let mut is_first = true;
     loop {
         let begun = tokio::select! {
@@ -216,8 +229,8 @@ impl Writer<'_> {
         base.at.covers(since).then_some(base)
     }
 
-    /// Whether the backup needs no operator. Without new snapshots nothing is pruned, and a restore
-    /// takes ever longer. Without a listing, none can begin.
+    /// Whether the backup needs no operator. Repeated failures count too. Without new snapshots
+    /// nothing is pruned, and a restore takes ever longer. Without a listing, no restore can begin.
     fn is_sound(&self) -> bool {
         self.has_snapshot() && self.failed_snapshots.get().max(self.failed_checks.get()) < FAILURES_MAX
     }
@@ -238,8 +251,9 @@ impl Writer<'_> {
         }
     }
 
-    /// Waits until the cluster's record has a revision that `member` has sent. No file may have a
-    /// later one. Fails if the member has lost that record meanwhile.
+    /// Waits until the follower has entered a `revision` that `member` has sent into the cluster's
+    /// record. Only then may a file have that revision. Fails if the member has lost the record
+    /// meanwhile.
     async fn witnessed(&self, member: &Member, revision: Revision) -> Result<(), Failure> {
         while self.record.borrow().fetched < revision {
             sleep(self.job.arguments.every.min(RETRY_AFTER) / 5).await;
@@ -247,6 +261,7 @@ impl Writer<'_> {
         self.check_record(member).await
     }
 
+    /// Whether the cluster at `endpoint` has this writer's record, with all that it has fetched.
     async fn has_record(&self, endpoint: &Client) -> Result<bool, Failure> {
         let own = self.record.borrow().clone();
         let records = cluster::records(endpoint, None).await?;
@@ -268,14 +283,17 @@ impl Writer<'_> {
 /// Logs the failures of work that is repeated, at a limited rate.
 #[derive(Default)]
 struct Trouble {
+    /// When the present period of `WARN_EVERY` began; `None` while the work succeeds.
     warned_at: Option<Instant>,
     /// The reasons that were logged since then.
     logged: Vec<String>,
+    /// The failures in a row, up to `RETRY_FACTOR_MAX`.
     failures: u32,
 }
 
 impl Trouble {
-    /// Pauses after a failure.
+    /// Takes the result of an attempt. After a failure it logs the reason, keeps it for the
+    /// cluster, and pauses.
     async fn report(&mut self, job: Job<'_>, result: Result<(), Failure>) {
         match result {
             Ok(()) => {

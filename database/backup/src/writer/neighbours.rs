@@ -7,8 +7,9 @@ use crate::catalogue::Line;
 
 #[derive(Default)]
 pub struct Neighbours {
-    /// The tip of each line when it was first listed, by its id.
+    /// The tip of each line when it was first listed, by its id; `None` if it had no piece.
     first_tips: BTreeMap<u64, Option<Tip>>,
+    /// The ids of the lines that were already reported as growing.
     growing: BTreeSet<u64>,
 }
 
@@ -20,7 +21,7 @@ struct Tip {
 }
 
 impl Neighbours {
-    /// It is true only once for each line.
+    /// Whether the line has grown since it was first listed. Returns true only once for each line.
     pub fn has_begun_to_grow(&mut self, line: &Line) -> bool {
         let tip = line.pieces.iter().map(|piece| Tip { index: piece.to.index, millis: piece.millis }).max();
         let first = *self.first_tips.entry(line.id).or_insert(tip);

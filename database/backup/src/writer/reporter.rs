@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use super::{End, Writer};
 use crate::cluster;
 
-/// Each report is an entry of the log, so one without news is rare. A member takes the writer for
-/// dead when it has missed three.
+/// The time between two reports without news. It is long, because each report is an entry of the
+/// log. A member takes the writer for dead when it has missed three.
 const REPORT_EVERY: Duration = Duration::from_secs(synod_api::summary::WRITER_SILENCE_MAX.as_secs() / 3);
 /// The longest time between two looks for news.
 const LOOK_EVERY_MAX: Duration = Duration::from_secs(5);
@@ -34,7 +34,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns whether the cluster has the report. If it is down, the follower logs that.
+    /// Sends the present state, and returns whether the cluster has it. A failure is not logged
+    /// here, since the follower logs that the cluster is down.
     pub(super) async fn report_state(&self) -> bool {
         self.reports.update(|count| count + 1);
         let state = WriterState { serial: self.reports.get(), ..self.state() };

@@ -19,11 +19,13 @@ use crate::cluster::{self, Member};
 use crate::encryption::Sealer;
 use crate::target::Proof;
 
-/// S3 takes 10,000 parts, so a snapshot there may have 320 GiB.
+/// The size of the parts of an upload. S3 takes 10,000, so a snapshot there may have 320 GiB.
 const PART_BYTES: usize = 32 << 20;
-/// Changes bring a snapshot forward when they are larger than the last one, and than this.
+/// A snapshot is taken early when the pieces since the last one are larger than both that snapshot
+/// and this.
 const LATER_BYTES_MIN: u64 = 1 << 30;
-/// After a failure, work rests for this multiple of its time, because it burdens a member.
+/// A failed snapshot or hash is followed by a pause of this multiple of the time that it took,
+/// because each attempt burdens a member.
 const REST_FACTOR: u32 = 4;
 const REST_MAX: Duration = Duration::from_secs(600);
 const PRUNE_EVERY: Duration = Duration::from_secs(3_600);
@@ -44,11 +46,14 @@ impl Writer<'_> {
 
     async fn save_snapshots_and_hashes(&self) -> End {
         let mut trouble = Trouble::default();
+        // When the last hash was saved; `None` makes one due, as after each snapshot.
         let mut hashed_at: Option<Instant> = None;
+        // When the replacement of an incomplete snapshot was last made due.
         let mut replaced_at: Option<Instant> = None;
         loop {
             sleep(self.job.arguments.every.min(RETRY_AFTER)).await;
             let began = Instant::now();
+            // A snapshot waits for the first piece, so that the pieces lead on from it.
             if self.unbroken_since.get().is_none() || self.brake.borrow().holds(began) {
                 continue;
             }
@@ -62,7 +67,8 @@ impl Writer<'_> {
                 let saved = self.save_hash().await;
                 if saved.is_ok() {
                     hashed_at = Some(Instant::now());
-                    // If the next one is incomplete too, they must not follow each other.
+                    // A replacement may be incomplete too, so there is at most one per
+                    // `--hash-every`.
                     let may_replace =
                         replaced_at.is_none_or(|at| at.elapsed() >= self.job.arguments.hash_every);
                     if may_replace && self.replace_incomplete_snapshot() {
@@ -80,8 +86,10 @@ impl Writer<'_> {
         }
     }
 
-    /// A member that can hash its keys has no damage any more. Its repair has made no revision, so
-    /// only a new snapshot brings the repaired keys into the backup. Returns whether one is due.
+    /// Makes a new snapshot due if the last one lacks keys, and returns whether it did. It is
+    /// called after a hash, because a member that can hash its keys has no damage any more. Its
+    /// repair has made no revision, so only a new snapshot brings the repaired keys into the
+    /// backup.
     fn replace_incomplete_snapshot(&self) -> bool {
         let Some(base) = self.base.get().filter(|base| base.lacks_keys) else { return false };
         self.base.set(Some(Base { due_at: Instant::now(), ..base }));
@@ -101,6 +109,7 @@ impl Writer<'_> {
 
     async fn save_snapshot(&self) -> Result<(), Failure> {
         let member = self.any_member().await?;
+        // Pieces that are stored during the upload count as later than the new snapshot.
         let earlier_bytes = self.later_bytes.get();
         let mut upload = None;
         let sent = match self.send_snapshot(member.channel.clone(), &mut upload).await {
@@ -131,14 +140,18 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Stores the size before the snapshot shows, so that a later writer can tell if it is whole.
+    /// Prepares the end of the upload. It waits until the cluster's record has the snapshot's
+    /// revision. Then it stores the size before the snapshot becomes visible, so that a later
+    /// writer can tell whether it is whole.
     async fn announce(&self, member: &Member, snapshot: Base) -> Result<(), Failure> {
         self.witnessed(member, snapshot.at.revision).await?;
         let path = self.line.note_path(Note::Size(snapshot.bytes), snapshot.at, snapshot.millis);
         self.job.target.put(&path, Vec::new()).await
     }
 
-    /// Begins the upload when the snapshot's revision is known.
+    /// Streams a snapshot from the member into an upload, which it leaves in `upload` for the
+    /// caller to finish or abort. The file's name has the revision, so the first bytes are buffered
+    /// until they show it.
     async fn send_snapshot(
         &self,
         channel: Channel,
@@ -146,7 +159,8 @@ impl Writer<'_> {
     ) -> Result<Base, Failure> {
         let failed = |error| self.job.target.failure(error);
         let due_at = Instant::now() + self.job.arguments.snapshot_every;
-        // The member has applied this index, and all that was committed before.
+        // The member has applied this index, and all that was committed before, so the snapshot has
+        // at least that.
         let index = cluster::present(channel.clone()).await?.index;
         let mut sealer = Sealer::new(self.job.recipients);
         let mut beginning = Vec::new();
@@ -219,7 +233,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Leaves all other lines alone. Their clusters may live, and may keep another period.
+    /// Deletes the expired files of this writer's line. Other lines are left alone, since their
+    /// clusters may still run, and may keep another period.
     async fn prune(&self) -> Result<(), Failure> {
         let lines = self.job.target.lines().await?;
         let Some(line) = lines.iter().find(|line| line.id == self.line.id) else { return Ok(()) };
