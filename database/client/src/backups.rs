@@ -1,4 +1,5 @@
-//! What the leader knows of the continuous backups. Of several, the worst figures count.
+//! The part of `synod status` that is about continuous backups, mainly as the leader knows them. If
+//! there are several backups, the worst figures count.
 
 use synod_api::backup::Writer;
 use synod_api::summary::{BACKUP_AGE_MAX, WRITER_SILENCE_MAX};
@@ -10,14 +11,16 @@ use crate::words;
 /// The part of a summary that is about backups.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backups {
-    /// The age of the oldest one.
+    /// The age of the backup that is furthest behind; `None` if there is no backup.
     pub age_seconds: Option<f64>,
-    /// Empty if the leader or the writers are of an earlier version.
+    /// The last report of each writer. Empty if the members or the writers are of an earlier
+    /// version.
     pub writers: Vec<Writer>,
 }
 
 impl Backups {
-    /// Takes a member's view. A leader knows no writer that fell silent before its own upgrade.
+    /// Takes one member's view. The leader's is preferred. But another member's writers stay if the
+    /// leader has none, because it knows no writer that fell silent before its own upgrade.
     pub fn add(&mut self, other: &Backups, is_leader: bool) {
         if is_leader {
             self.age_seconds = other.age_seconds;
@@ -27,6 +30,7 @@ impl Backups {
         }
     }
 
+    /// Whether a backup is too old or its writer is silent, which makes the cluster degraded.
     pub fn show_trouble(&self) -> bool {
         self.age_seconds.is_some_and(|age| age > BACKUP_AGE_MAX.as_secs_f64())
             || self.worst().is_some_and(|writer| is_silent(&writer))
@@ -74,6 +78,7 @@ impl Backups {
         Some(object.finish())
     }
 
+    /// A report that combines the worst figures of all writers; `None` if there are none.
     fn worst(&self) -> Option<Writer> {
         self.writers.iter().cloned().reduce(|worst, writer| Writer {
             silence_seconds: worst.silence_seconds.max(writer.silence_seconds),

@@ -23,7 +23,8 @@ impl ClockOffset {
 
 impl fmt::Display for ClockOffset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The error covers the rounding of the offset too, so that it stays a bound.
+        // The error is rounded up to 0.1 ms, after 0.05 ms are added for the rounding of the
+        // offset. So it stays a bound.
         let error = (self.error_seconds * 1e4 + 0.5).ceil() / 10.0;
         write!(f, "{:+.1} ±{error:.1} ms", self.seconds * 1e3)
     }

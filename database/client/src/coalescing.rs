@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The type of a frame with the head of a request.
 const HEADERS: u8 = 1;
-/// The flags of a complete head that a body follows.
+/// The flags of a head that is complete and does not end its stream, so that a body follows.
 const END_HEADERS: u8 = 4;
 
 /// A stream of HTTP/2 that yields once before it writes a lone head.

@@ -31,7 +31,8 @@ pub struct Dialer {
     endpoints: Vec<Endpoint>,
     dial_timeout: Duration,
     user: Option<User>,
-    /// The token that all connections share.
+    /// The token that all connections share, from the first login. It is `None` if the cluster has
+    /// no authentication.
     token: Arc<OnceCell<Option<String>>>,
 }
 
@@ -46,7 +47,7 @@ impl Dialer {
         })
     }
 
-    /// Opens a connection. Numbers are spread over the endpoints in turn.
+    /// Opens the connection with this number. Successive numbers go to the endpoints in turn.
     pub async fn dial(&self, number: usize) -> Result<ClientConnection, Failure> {
         let endpoint = &self.endpoints[number % self.endpoints.len()];
         let failed = |reason: String| Failure::unreachable(format!("{}: {reason}", endpoint.name()));
@@ -84,7 +85,8 @@ impl Dialer {
 pub struct ClientConnection {
     wire: Wire<Stream>,
     events: VecDeque<Event>,
-    /// Kept from turn to turn, since most turns end before the deadline.
+    /// The timer for the last deadline. It is kept from turn to turn, since most turns end before
+    /// the deadline.
     timer: Option<PreciseSleep>,
     authority: String,
     is_tls: bool,

@@ -9,6 +9,7 @@ use synod_cli_support::{Failure, note};
 use super::Options;
 use crate::dns::{Resolver, Target};
 
+/// The names of the services in the records, each with the scheme of its endpoints.
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];
 
 /// Where to look for the endpoints.
@@ -43,6 +44,7 @@ impl Discovery<'_> {
         Ok(Options { endpoints, server_name: Some(self.zone().to_owned()), ..options })
     }
 
+    /// The domain without outer dots, which is the name that the servers' certificates must have.
     fn zone(&self) -> &str {
         self.domain.trim_matches('.')
     }

@@ -67,8 +67,8 @@ impl Resolver {
         Resolver { servers, search, ndots }
     }
 
-    /// The targets of the SRV records of the first completion of `name` that has any, sorted. None
-    /// if there is no such name. A name that ends with a dot is not completed.
+    /// The targets of the SRV records of the first completion of `name` that has any, sorted. The
+    /// list is empty if there is no such name. A name that ends with a dot is not completed.
     ///
     /// # Errors
     /// If no records were found, and no server gave a valid response for one of the completions.
@@ -84,6 +84,8 @@ impl Resolver {
         problem.map_or(Ok(Vec::new()), Err)
     }
 
+    /// The names to try: `name` with each domain of the search list, and before or after these
+    /// `name` itself.
     fn completions(&self, name: &str) -> Vec<String> {
         if name.ends_with('.') {
             return vec![name.trim_end_matches('.').to_owned()];
@@ -129,7 +131,7 @@ fn ask_any(servers: &[SocketAddr], name: &str) -> Result<Vec<Target>, String> {
 }
 
 fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<Target>> {
-    // This is enough to reject a late answer to another query.
+    // An id from the clock is enough to reject a late answer to another query.
     let id =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().subsec_nanos() as u16;
     let mut packet = Packet::new_query(id);

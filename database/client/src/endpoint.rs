@@ -28,7 +28,9 @@ pub struct Endpoint {
     authority: String,
     /// The path, if it is a socket of the file system.
     path: Option<PathBuf>,
+    /// `None` for an endpoint without TLS.
     tls: Option<Arc<Credentials>>,
+    /// The name that the server's certificate must have, if it is not the host.
     server_name: Option<String>,
     connector: tonic::transport::Endpoint,
     waits_for_server: bool,
@@ -36,8 +38,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses the endpoints, of which there must be one. Reads the certificates if an endpoint
-    /// needs them.
+    /// Parses the endpoints, of which there must be at least one. Reads the certificates if an
+    /// endpoint needs them.
     pub fn all(options: &Options) -> Result<Vec<Self>, Failure> {
         let names = options.endpoints.iter().flat_map(|names| split_list(names));
         let is_tls_wanted = tls::is_wanted(options);
@@ -103,13 +105,14 @@ impl Endpoint {
         self.tls.is_some()
     }
 
-    /// Opens a connection. The server may not speak HTTP/2.
+    /// Opens a connection, with TLS if the endpoint has it. It does not check that the server
+    /// speaks HTTP/2.
     pub async fn open(&self) -> io::Result<Stream> {
         let tls = self.tls.as_ref().map(|tls| tls.current());
         self.open_with(tls.as_ref()).await
     }
 
-    /// Opens a connection without TLS, for bytes that are not this program's.
+    /// Opens a connection without TLS, for a caller that only relays another program's bytes.
     pub async fn open_plain(&self) -> io::Result<Stream> {
         self.open_with(None).await
     }
@@ -128,7 +131,8 @@ impl Endpoint {
         stream::open(&self.authority, self.path.as_deref(), tls, self.server_name.as_deref()).await
     }
 
-    /// Connects to a server that speaks HTTP/2. The error is the reason alone.
+    /// Connects to a server that speaks HTTP/2. The error has only the reason, and not the
+    /// endpoint's name.
     pub async fn connect(&self) -> Result<Channel, String> {
         let deadline = Instant::now() + self.dial_timeout;
         loop {
@@ -170,7 +174,8 @@ impl Endpoint {
 
         let (stream, checked) = http2_check::watch(stream);
         let mut stream = Some(TokioIo::new(Coalescing::new(stream)));
-        // A broken connection is not replaced: the caller decides whether to connect again.
+        // tonic gets this one stream, and an error if it dials again. So a broken connection is not
+        // replaced, and the caller decides whether to connect again.
         let connector = tower::service_fn(move |_: Uri| {
             std::future::ready(stream.take().ok_or_else(|| io::Error::other("the connection is lost")))
         });

@@ -7,7 +7,7 @@ pub(crate) const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not ena
 pub(crate) const AUTH_OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 /// The token has expired, or the member does not know it.
 pub(crate) const INVALID_AUTH_TOKEN: &str = "etcdserver: invalid auth token";
-/// Among the errors of a member's status, it is no alarm.
+/// The member knows no leader. A status lists this among its errors, but it is no alarm.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
 /// A member that has just started does not vouch for its revision yet.
 pub(crate) const NOT_JOINED: &str =

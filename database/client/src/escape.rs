@@ -41,6 +41,7 @@ pub fn unescape(text: &str) -> Result<Vec<u8>, String> {
         bytes.extend(plain.as_bytes());
         let digits = after.strip_prefix('x').and_then(|after| after.get(..2));
         let digits = digits.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        // `length` is that of the escape after its backslash.
         let (byte, length) = match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
             Some(byte) => (byte, 3),
             None if after.starts_with('\\') => (b'\\', 1),

@@ -17,11 +17,13 @@ use super::endpoint::Endpoint;
 /// The time between dialing an endpoint and dialing the next.
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// An attempt to connect. It ends with the endpoint's index, and the connection or the reason.
 type Dialing<'e> = Pin<Box<dyn Future<Output = (usize, Result<Channel, String>)> + Send + 'e>>;
 
 /// The endpoints, some of them being dialed.
 pub struct HappyEyeballs<'e> {
     endpoints: &'e [Endpoint],
+    /// The indexes of the endpoints that are not dialed yet, in their order.
     waiting: VecDeque<usize>,
     dialing: FuturesUnordered<Dialing<'e>>,
     /// When the next endpoint is dialed.
@@ -42,7 +44,8 @@ impl<'e> HappyEyeballs<'e> {
         }
     }
 
-    /// The next connected endpoint; `None` if none is left. Cancel safe.
+    /// The index and the connection of the next endpoint that connects; `None` if none is left. It
+    /// is cancel safe.
     pub async fn next(&mut self) -> Option<(usize, Channel)> {
         loop {
             tokio::select! {

@@ -1,4 +1,4 @@
-//! Requests without gRPC.
+//! Plain HTTP requests to a member, for what it serves without gRPC, such as its metrics.
 
 use std::io;
 use std::time::Duration;
@@ -45,7 +45,8 @@ pub async fn fetch(
     let endpoints = endpoints.map_err(|failure| failure.message.unwrap_or_default())?;
 
     let mut response = Vec::new();
-    // etcd often keeps the connection for seconds after its response, so only the bytes count.
+    // The problem is reported only if the bytes that have arrived are no response. A timeout alone
+    // means nothing, since etcd often keeps the connection for seconds after its response.
     let problem = match tokio::time::timeout(patience, get(&endpoints[0], path, &mut response)).await {
         Ok(Ok(())) => "this port does not serve HTTP/1".to_owned(),
         Ok(Err(error)) => error.to_string(),

@@ -29,7 +29,9 @@ const REASON_BYTES: std::ops::Range<usize> = HEAD_BYTES + 8..512;
 /// A stream whose first bytes are checked as they are read.
 pub struct Http2Check<S> {
     stream: S,
+    /// The first bytes from the server.
     received: Vec<u8>,
+    /// Where the verdict goes; `None` once it is sent.
     result: Option<oneshot::Sender<Result<(), String>>>,
 }
 
@@ -40,6 +42,8 @@ pub fn watch<S>(stream: S) -> (Http2Check<S>, oneshot::Receiver<Result<(), Strin
 }
 
 impl<S> Http2Check<S> {
+    /// Takes the result of a read, in which no bytes mean the end of the stream. Sends the verdict
+    /// as soon as there is one.
     fn check(&mut self, read: Result<&[u8], &io::Error>) {
         let verdict = match read {
             Ok(bytes) => {

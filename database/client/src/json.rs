@@ -47,7 +47,7 @@ impl Object {
         self
     }
 
-    /// Adds an object unless it is `None`.
+    /// Adds a value that is already JSON, unless it is `None`.
     pub fn object(self, name: &str, json: Option<String>) -> Self {
         match json {
             Some(json) => self.raw(name, &json),

@@ -19,9 +19,10 @@ use tokio::net::TcpStream;
 /// Where MIT's programs keep tickets by default, whatever `TMPDIR` says.
 const CACHE_FOLDER: &str = "/tmp";
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// The most files of settings that are read. It also ends a circle of includes.
 const INCLUDES_MAX: usize = 256;
-/// The key distribution centres that are tried by a command that has a ticket already. Silent ones
-/// must not use up its time.
+/// The most key distribution centres that a command tries if it has a usable ticket already. Silent
+/// ones must not use up its time.
 const KDCS_WITH_TICKET_MAX: usize = 2;
 /// The wait for one key distribution centre.
 const KDC_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -41,16 +42,19 @@ pub async fn offer(service: Option<&str>, host: &str) -> Result<String, String> 
 
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let shift = Duration::from_secs(ahead.unsigned_abs().into());
+    // The time by the clock of the key distribution centre, which has dated the tickets.
     let kdc_now = || if ahead < 0 { now().saturating_sub(shift) } else { now() + shift };
     let valid = |server: &Name| {
         credentials
             .iter()
             .rfind(|credential| credential.ticket.server() == server && credential.end > kdc_now())
     };
+    // The ticket for the member, and the ticket-granting ticket with which a new one is fetched.
     let cached = valid(&service);
     let granting = Name::granting(client.realm()).and_then(|name| valid(&name));
 
-    // By the member's clock, a ticket that ends soon may have ended already.
+    // By the member's clock, a ticket that ends soon may have ended already. A new one helps only
+    // if the ticket-granting ticket lasts longer.
     let is_worth_fetching = |granting: &&Credential| {
         cached.is_none_or(|cached| cached.end <= kdc_now() + SKEW && cached.end < granting.end)
     };
@@ -78,6 +82,7 @@ fn random() -> u64 {
     u64::from_le_bytes(generate(&SystemRandom::new()).expect("the system gives random bytes").expose())
 }
 
+/// Asks the key distribution centres in turn. Any refusal but "unavailable" is final.
 async fn fetch(exchange: &Exchange, kdcs: &[String]) -> Result<Credential, String> {
     let mut failures = Vec::new();
     for kdc in kdcs {
@@ -146,7 +151,8 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The relations of `krb5.conf`, each with the names of its section, its blocks and itself.
+/// The settings in `krb5.conf`, each as its place and its value. A place has the names of the
+/// section, of the enclosing blocks and of the setting, such as `realms`, a realm and `kdc`.
 #[derive(Default)]
 struct Settings(Vec<(Vec<String>, String)>);
 
@@ -166,7 +172,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Adds the relations of a file, and returns the files that it includes.
+    /// Adds the settings of a file, and returns the files that it includes.
     fn add(&mut self, text: &str) -> Vec<PathBuf> {
         let mut place = Vec::new();
         let mut included = Vec::new();

@@ -112,7 +112,8 @@ pub struct Options {
     pub private_key: Option<PathBuf>,
     /// The name that the servers' certificates must have, instead of each endpoint's host.
     pub server_name: Option<String>,
-    /// Endpoints without a scheme use no TLS, unless there are certificates.
+    /// Whether endpoints without a scheme go without TLS. They still use it if certificates are
+    /// given.
     pub insecure_transport: bool,
     /// Accept every certificate of a server.
     pub skip_verification: bool,
@@ -274,6 +275,7 @@ impl Client {
         repeat: Repeat,
         send: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<T, Failure> {
+        // The response leaves through this cell, so that `fail_over` need not know its type.
         let response = Cell::new(None);
         let send = |channel| -> LocalBoxFuture<'_, _> {
             Box::pin(async {
@@ -295,10 +297,12 @@ impl Client {
         send: &login::Attempt<'_>,
     ) -> Result<(), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, 0);
+        // The requests that wait for an answer, and the names of all endpoints that have got one.
         let mut sent = FuturesUnordered::new();
         let mut names = Vec::new();
-        // Each endpoint may use the whole timeout. When a part of it has passed, the request goes
-        // to the next endpoint too.
+        // `late` is the timeout of the whole call, from the first request on. `another` fires when
+        // an endpoint has used its share of that time. A read then goes to the next endpoint too,
+        // while the earlier requests stay open.
         let late = tokio::time::sleep(patience);
         let another = tokio::time::sleep(patience);
         tokio::pin!(late, another);
@@ -372,10 +376,12 @@ impl Client {
         })
     }
 
+    /// The failure when no endpoint is left to try.
     fn nobody(&self, connecting: &HappyEyeballs<'_>) -> Failure {
         self.timed_out(Failure::unreachable(format!("no endpoint answers: {}", connecting.failures())))
     }
 
+    /// Adds the words of etcdctl that scripts look for, if the client behaves like it.
     fn timed_out(&self, failure: Failure) -> Failure {
         if self.waits_for_server { failure.within("context deadline exceeded") } else { failure }
     }

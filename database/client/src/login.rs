@@ -16,14 +16,16 @@ use crate::{Endpoint, errors, kerberos};
 /// A connection whose calls carry the user's token.
 pub type Channel = InterceptedService<transport::Channel, Token>;
 
-/// A function that sends a request.
+/// A function that sends a request on a connection. It keeps the response for its caller, and
+/// returns only whether the call has succeeded.
 pub type Attempt<'a> = dyn Fn(Channel) -> LocalBoxFuture<'a, Result<(), Status>> + 'a;
 
 /// A user with a password, a token or Kerberos tickets.
 #[derive(Clone)]
 pub struct User {
     proof: Proof,
-    /// The token of the last login. A server spends some 100 ms on checking a password.
+    /// The token of the last login. It is reused, because a server spends some 100 ms on checking a
+    /// password.
     last_token: Arc<Mutex<Option<Token>>>,
 }
 
@@ -31,7 +33,7 @@ pub struct User {
 enum Proof {
     Password(AuthenticateRequest),
     Token(String),
-    /// The members' principal, if it does not follow from their host names.
+    /// Kerberos tickets, with the members' principal if that does not follow from their host names.
     Tickets(Option<String>),
 }
 
@@ -67,7 +69,8 @@ impl User {
         self.last_token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A token; `None` if authentication is disabled.
+    /// Logs in and returns the token, or returns the one that the user has given. `None` if
+    /// authentication is disabled.
     pub async fn token(
         &self,
         channel: transport::Channel,
@@ -93,7 +96,7 @@ impl User {
     }
 }
 
-/// Adds the token to each call.
+/// Adds the token to each call, if there is one.
 #[derive(Clone, Debug, Default)]
 pub struct Token(Option<MetadataValue<Ascii>>);
 

@@ -19,6 +19,7 @@ pub async fn resident_bytes(options: &Options) -> Result<f64, Failure> {
     value(&metrics.body, RESIDENT_BYTES).ok_or_else(|| failed(format!("{RESIDENT_BYTES} is not among them")))
 }
 
+/// The value of a metric without labels, from Prometheus' text format.
 fn value(text: &str, name: &str) -> Option<f64> {
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
 }

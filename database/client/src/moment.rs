@@ -26,7 +26,7 @@ const UNITS: [(&str, u64); 5] =
 /// A revision or a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// As the user gave it: it is not checked.
+    /// A revision as the user gave it, which may be 0 or negative.
     Revision(i64),
     /// The milliseconds since 1970.
     Time(u64),
@@ -72,6 +72,7 @@ impl Moment {
 
 /// The cluster's last mark at or before a time.
 pub async fn mark_at(client: &Client, millis: u64) -> Result<Mark, Failure> {
+    // `early` is the last mark at or before the time, and `late` the first one after it.
     let TimeResponse { early, late, now } = ask(client, TimeRequest { millis, revision: i64::MAX }).await?;
     let asked = format_time(millis);
     let now = now.unwrap_or_default().millis;
@@ -94,7 +95,8 @@ pub async fn time_of(client: &Client, revision: i64) -> Option<u64> {
     time_in(&answer)
 }
 
-/// The time of a revision, from the marks around it. Without an early one it may be of any age.
+/// The time of a revision, from the marks around it: that of the first mark at or after it, or else
+/// the member's present time. `None` if no mark is before it, since it may then be of any age.
 pub fn time_in(answer: &TimeResponse) -> Option<u64> {
     answer.early.and(answer.late.or(answer.now)).map(|mark| mark.millis)
 }
@@ -113,7 +115,7 @@ pub fn is_unknown_service(failure: &Failure) -> bool {
     failure.message.as_deref().is_some_and(|text| text.contains("unknown service"))
 }
 
-/// This machine's milliseconds since 1970.
+/// This machine's time, in milliseconds since 1970.
 pub fn now_millis() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
@@ -161,6 +163,8 @@ pub fn parse_period(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Reads a time in one of the forms of `EXPECTED`. The result and `now` are in milliseconds since
+/// 1970.
 fn parse_time(text: &str, now: u64) -> Option<u64> {
     let text = text.trim();
     if let Some(period) = text.strip_suffix("ago") {
@@ -198,7 +202,7 @@ fn parse_offset(zone: &str) -> Option<FixedOffset> {
     match zone {
         "" | "Z" | "z" | "UTC" => FixedOffset::east_opt(0),
         _ if zone.len() == "+01".len() => format!("{zone}:00").parse().ok(),
-        // The parser ignores what follows an offset.
+        // The length is checked here, because the parser ignores what follows an offset.
         _ if zone.replace(':', "").len() == "+0100".len() => zone.parse().ok(),
         _ => None,
     }

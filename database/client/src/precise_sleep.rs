@@ -15,6 +15,7 @@ use std::time::Instant;
 #[derive(Debug)]
 pub struct PreciseSleep {
     deadline: Instant,
+    /// The waker that the timer thread has got last; `None` before the first wait.
     waker: Option<Waker>,
 }
 

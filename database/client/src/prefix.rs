@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-/// As an end it means no upper bound, as a start the smallest key.
+/// As the end of a range, this means that there is no upper bound. As its start, it is the smallest
+/// key.
 pub const OPEN: &[u8] = b"\0";
 
 /// The first key after those with a prefix: the last byte below 0xff is incremented, and the rest

@@ -20,14 +20,17 @@ use crate::errors::{NOT_JOINED, PERMISSION_DENIED, USER_EMPTY};
 pub struct Summary {
     /// The answer to etcd's `Status`.
     pub status: FullStatusResponse,
-    /// Its own list, which needs no majority. A learner of etcd or of an earlier version refuses.
+    /// The member's own list of members, which needs no majority. A learner of etcd or of an
+    /// earlier version refuses to give it.
     pub list: Result<ListResponse, Status>,
-    /// Empty for etcd and earlier versions.
+    /// Its measurements of its peers; empty for etcd and earlier versions.
     pub(crate) links: Vec<Link>,
     /// `None` for etcd and for Synod before 0.1.3.
     pub(crate) release: Option<Release>,
-    /// `None` while the keyspace is whole, and for earlier versions.
+    /// Its view of the replicas and the planner; `None` while the keyspace is undivided, and for
+    /// earlier versions.
     pub outlook: Option<Outlook>,
+    /// Its troubles that do not affect its vote, each as the rest of a sentence about it.
     pub(crate) warnings: Vec<String>,
     pub(crate) backups: Backups,
     /// `None` for etcd and earlier versions.
@@ -40,7 +43,10 @@ pub struct Summary {
 pub(crate) struct Diagnosis {
     pub cluster_format_level: Option<u32>,
     pub log_end: Option<LogEnd>,
+    /// The id of the member to start with `--force-new-cluster`, if those that this one does not
+    /// hear are lost for good.
     pub member_to_force: Option<u64>,
+    /// How long ago the leader had entries that this member still lacks; `None` for a short lag.
     pub lag_seconds: Option<u64>,
     pub is_disk_full: bool,
 }
@@ -85,6 +91,7 @@ impl Summary {
             ..
         } = response.into_inner()
         {
+            // The list lacks the member's own name until it has applied the entry with that name.
             let own = status.header.as_ref().map(|header| header.member_id);
             for member in &mut list.members {
                 if Some(member.id) == own && member.name.is_empty() {
@@ -146,8 +153,9 @@ impl Client {
         }
     }
 
-    /// The status of a member, also for a client without a user. It gets no fields of etcd 3.6.
-    /// The status of a member that has not caught up since its start has no revision.
+    /// The status of a member, also for a client without a user, who gets none of the fields that
+    /// etcd 3.6 has added. The status of a member that has not caught up since its start has no
+    /// revision.
     pub async fn status(&self) -> Result<FullStatusResponse, Failure> {
         let ask = async |channel| maintenance(channel).status(StatusRequest {}).await;
         match self.call(Repeat::Allowed, ask).await {

@@ -1,4 +1,7 @@
-//! The shard map, together with each member's own figures.
+//! The shard map, together with each member's own figures, for the commands that deal with shards.
+//!
+//! A member knows the sizes and the progress of only its own replicas, so all members are asked. A
+//! shard's *rank* is its index in the map. Users see numbers, which count from 1.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -13,7 +16,7 @@ use crate::{self as client, Client, Options, Repeat, call};
 /// How new a survey must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// It needs no leader.
+    /// It may be out of date, and so needs no leader.
     Any,
     /// It has every earlier change. A member that is cut off from the leader does not answer.
     Current,
@@ -35,7 +38,7 @@ pub struct Figures {
     pub keys: u64,
     /// Their size, with the history that is not compacted yet.
     pub bytes: u64,
-    /// Changes in a second.
+    /// Its changes per second.
     pub changes: u64,
 }
 
@@ -149,9 +152,12 @@ impl Survey {
         range(&self.map, rank)
     }
 
-    /// A member's own account of a shard, unless its map has other boundaries.
+    /// The entry for a shard in a member's own answer. `None` if the member has not answered, or if
+    /// its map has other boundaries.
     pub fn shard_at(&self, id: u64, rank: usize) -> Option<&Shard> {
         let answer = self.answer(id)?;
+        // Maps with the same last plan have the same boundaries. Otherwise the shard's range
+        // decides.
         let is_alike = answer.planned == self.map.planned
             || (rank < answer.shards.len() && range(answer, rank) == self.range(rank));
         if is_alike { answer.shards.get(rank) } else { None }
@@ -167,11 +173,13 @@ impl Survey {
         let shard = &self.map.shards[rank];
         let seen = || self.peers.iter().filter_map(|peer| self.shard_at(peer.member.id, rank));
         let runs = |id: &u64| self.is_up(*id) || seen().any(|shard| shard.in_touch.contains(id));
+        // A running member counts unless it says itself that it lacks the shard.
         let may_hold = |id: &u64| runs(id) && self.shard_at(*id, rank).is_none_or(|own| own.held);
         self.map.divided && !shard.replicas.iter().chain(&shard.target).any(may_hold)
     }
 
-    /// The median of the holders' figures, which differ in what each has compacted so far.
+    /// The figures of the holder with the median size; `None` if no holder answers. The holders
+    /// differ in what each has compacted so far.
     pub fn figures(&self, rank: usize) -> Option<Figures> {
         let mut all: Vec<&Shard> =
             self.holders(rank).filter_map(|peer| self.shard_at(peer.member.id, rank)).collect();
@@ -264,6 +272,7 @@ async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest)
         if member.client_ur_ls.is_empty() {
             return Err(Failure::unreachable("not started yet"));
         }
+        // A learner is always asked for its own state, without a round through the leader.
         let request = ListRequest { serializable: request.serializable || member.is_learner, ..request };
         let client = Client::with_endpoints(options, &member.client_ur_ls)?;
         let answer = list(&client, request).await?;
@@ -279,7 +288,8 @@ async fn ask_each(options: &Options, members: Vec<Member>, request: ListRequest)
     join_all(members.into_iter().map(peer)).await
 }
 
-/// The leader, if the endpoints know one.
+/// The leader's id according to the first endpoint that answers, which is 0 if that knows none.
+/// `None` if no endpoint answers.
 pub async fn leader(options: &Options) -> Option<u64> {
     let client = Client::new(options).ok()?;
     let status = call!(client, Allowed, maintenance.status(StatusRequest {})).await.ok()?;

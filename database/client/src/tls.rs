@@ -36,10 +36,12 @@ pub struct Credentials {
 
 #[derive(Debug)]
 struct Loaded {
+    /// The versions of the files from which `config` was made.
     versions: Vec<FileVersion>,
     config: Arc<ClientConfig>,
 }
 
+/// The metadata by which a change of a file is noticed.
 #[derive(Debug, PartialEq, Eq)]
 struct FileVersion {
     inode: u64,
@@ -54,7 +56,8 @@ impl Credentials {
         Ok(Credentials { options: options.clone(), loaded: Mutex::new(loaded) })
     }
 
-    /// Keeps the old settings while the files are invalid, as they are halfway through a renewal.
+    /// The settings, read again if the files have changed. The old ones stay while the files are
+    /// invalid, as they are halfway through a renewal.
     pub fn current(&self) -> Arc<ClientConfig> {
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(versions) = versions(&self.options)
@@ -67,7 +70,8 @@ impl Credentials {
     }
 }
 
-/// `None` if a file is missing, or is a pipe, which can be read only once.
+/// The versions of the files in the options. `None` if one is missing, or is a pipe, which can be
+/// read only once.
 fn versions(options: &Options) -> Option<Vec<FileVersion>> {
     let version = |path| {
         let found = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;

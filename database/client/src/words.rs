@@ -66,7 +66,7 @@ pub fn size(bytes: u64) -> String {
     synod_cli_support::size(bytes.try_into().unwrap_or(i64::MAX))
 }
 
-/// A share in percent. It stays below 100, because sizes are estimates and the work is not done.
+/// The progress of unfinished work in percent. It stays below 100, because sizes are estimates.
 pub fn percent(part: u64, whole: u64) -> u64 {
     (u128::from(part) * 100 / u128::from(whole.max(1))).min(99) as u64
 }

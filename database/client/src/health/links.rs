@@ -13,7 +13,7 @@ const ALL_PAIRS_MEMBERS_MAX: usize = 5;
 /// A larger offset of two clocks gets a sentence.
 const OFFSET_SECONDS_MAX: f64 = 1.0;
 
-/// The measurements, by the member that has made them and the peer.
+/// The measurements, by the ids of the member that has made them and of its peer.
 #[derive(Debug, Default)]
 pub struct Links(BTreeMap<(u64, u64), Link>);
 
@@ -54,6 +54,7 @@ impl Links {
         measured((one, other)).or_else(|| measured((other, one)).map(|seconds| -seconds))
     }
 
+    /// The third member through which the pair is connected; `None` for a direct link.
     fn via(&self, pair: Pair) -> Option<u64> {
         self.either(pair, |link| Some(link.via).filter(|via| *via != 0))
     }
@@ -104,6 +105,7 @@ impl Links {
             format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
             known(self.either(pair, |link| link.round_trip_seconds).map(time)),
             known(self.either(pair, |link| link.phi).map(|phi| format!("{phi:.1}"))),
+            // A member reports the sync time of its peer, so this has that of `one` first.
             format!("{} / {}", sync((other, one)), sync((one, other))),
             known(self.offset(pair).map(signed_time)),
         ]

@@ -1,4 +1,10 @@
-//! The cluster's health, computed from the members' answers, as a sentence, a table and JSON.
+//! The cluster's health, computed from the members' answers, as a sentence, a table and JSON. It
+//! serves `synod status` and the Cluster page. `roll_call.rs` gathers the answers for the former.
+//!
+//! A member is *working* if it counts for a majority now, and *reliable* if it could also stand in
+//! for one that fails. The text has three parts: the *standing* gives the verdict and says how many
+//! members may fail, *remarks* name single troubles, and the *advice* is about steps that may lose
+//! data.
 
 mod links;
 mod outlooks;
@@ -62,14 +68,14 @@ pub struct Report {
     /// What each member and endpoint takes for its cluster.
     pub views: Views,
     pub(crate) links: Links,
-    /// By id, for the members that report one.
+    /// The release of Synod that each member runs, by id, for those that report one.
     releases: BTreeMap<u64, Release>,
-    /// By id, for the members that tell their time.
+    /// The offset of each member's clock from this host's, by id, for those that tell their time.
     clocks: BTreeMap<u64, ClockOffset>,
     outlooks: Outlooks,
-    /// By id, for the members that answer.
+    /// What each member says about its own data, by id, for those that answer.
     diagnoses: BTreeMap<u64, Diagnosis>,
-    /// The troubles that cost no vote.
+    /// The members' troubles that do not affect their votes.
     warnings: Grouped,
     backups: Backups,
 }
@@ -141,7 +147,8 @@ impl Report {
         report
     }
 
-    /// Adds a member that counts for nothing, but is shown.
+    /// Adds a member that answers although the cluster does not list it. It gets a row in the
+    /// table, but is not counted among the members.
     fn add_unlisted(&mut self, member: Member, summary: &Summary) {
         self.note_details(member.id, summary);
         self.unlisted.push(MemberStatus { member, answer: Ok(summary.status.clone()) });
@@ -203,6 +210,7 @@ impl Report {
         lines
     }
 
+    /// The first sentence, such as "Healthy: 3 of 3 members answer, n1 leads; 1 member may fail."
     fn standing(&self) -> String {
         let counted = self.counted();
         match (self.failures_allowed(), self.leader()) {
@@ -236,7 +244,8 @@ impl Report {
         (format!("{verdict:?}: {heading}"), format!("{counted}, {standing}.{}", self.complaints()))
     }
 
-    /// Whether a member answers, has no ailment, and knows the leader if there is one.
+    /// Whether a member answers, is neither stalled nor recovering, and knows the leader if there
+    /// is one.
     fn is_working(&self, member: &MemberStatus) -> bool {
         member.answer.is_ok() && !member.has_ailment() && !self.is_cut_off(member)
     }
@@ -252,11 +261,13 @@ impl Report {
         self.diagnoses.get(&member.member.id).copied().unwrap_or_default()
     }
 
+    /// Whether a member answers, but does not know the cluster's present leader.
     fn is_cut_off(&self, member: &MemberStatus) -> bool {
         let Ok(status) = &member.answer else { return false };
         self.leader().is_some_and(|leader| status.leader != leader)
     }
 
+    /// A phrase such as "2 of 3 members answer".
     fn counted(&self) -> String {
         let all = self.members.len();
         let answering = self.answering().count();
@@ -264,7 +275,8 @@ impl Report {
         format!("{answering} of {all} members {answer}")
     }
 
-    /// Why the cluster cannot serve, if it cannot.
+    /// A clause that says why the cluster cannot serve. It is meaningful only without a majority or
+    /// without a leader.
     fn cause(&self) -> String {
         match self.failures_allowed() {
             None if self.views.is_split() => SPLIT.to_owned(),
@@ -279,6 +291,8 @@ impl Report {
         }
     }
 
+    /// A clause that says how many members may fail. `allowed` is the number that the majority of
+    /// the voters allows. The replicas of the shards may allow fewer.
     fn may_fail(&self, allowed: usize) -> String {
         let of_shards = self.shards.as_ref().map_or(allowed, |shards| shards.losses_allowed.unwrap_or(0));
         if !self.observers.is_empty() && self.shards.is_none() {
@@ -331,12 +345,14 @@ impl Report {
         remarks
     }
 
-    /// The steps that may give up data. They need some words, so they are never in the first line.
+    /// The advice on a split or a lost majority, whose steps may give up data. It is long, so it is
+    /// never in the first line.
     fn advice(&self) -> Option<String> {
         self.views.advice().or_else(|| self.advice_on_forcing())
     }
 
-    /// The sentences about the copies. Every cure but a restart needs a leader.
+    /// The sentences about the replicas of the shards, each with a space before it. Without a
+    /// leader, the only cure that they can name is a restart.
     fn about_shards(&self, shards: &Health) -> String {
         let down: Vec<&Member> = self.silent().collect();
         let outlook = self.outlooks.of(self.leader()).cloned().unwrap_or_default();
@@ -346,7 +362,8 @@ impl Report {
             (Some(_), Some(_)) if !is_announced => {
                 shards.text.clone() + &shards.advice(&outlook, &|id| self.name_of(id))
             }
-            // Perhaps only this client does not reach the others.
+            // Either the absence is announced, or some member knows a leader, so that perhaps only
+            // this client does not reach the others. Neither calls for advice.
             _ if self.answering().any(|(_, status)| status.leader != 0) => shards.text.clone(),
             (None, _) if !down.is_empty() => format!(
                 " No shard takes changes. Start {} again. If most voters are lost for good, see `--force-new-cluster` \
@@ -398,7 +415,7 @@ impl Report {
             .finish()
     }
 
-    /// The level of the member that has applied most, since it never falls.
+    /// The highest level that any member reports. That is the newest one, since it never falls.
     fn cluster_format_level(&self) -> Option<u32> {
         self.members.iter().filter_map(|member| self.diagnosis(member).cluster_format_level).max()
     }
@@ -446,11 +463,12 @@ impl Report {
         member.map_or_else(|| format!("{id:x}"), |member| name(&member.member))
     }
 
-    /// What makes room in a divided keyspace, as the end of the sentence about its alarm.
+    /// The advice on how to make room in a divided keyspace, as the end of the sentence about its
+    /// alarm. It is empty if the cluster cannot serve, or if another sentence has better advice.
     fn cure_for_room(&self) -> &'static str {
         let waits_for = |reason| self.outlooks.waits(self.leader(), "room", reason);
         let can_serve = self.failures_allowed().is_some() && self.leader().is_some();
-        // A warning names such a disk, and says what it lacks.
+        // A full disk has a warning of its own, which says what it lacks.
         let has_full_disk = self.diagnoses.values().any(|diagnosis| diagnosis.is_disk_full);
         if !can_serve || waits_for("single_key") || has_full_disk {
             ""
@@ -518,7 +536,7 @@ impl Report {
             .text("name", &member.member.name)
             .raw("endpoints", &strings(&member.member.client_ur_ls))
             .text("role", self.role(member));
-        // A member that does not answer has no role.
+        // An observer gets a field of its own, because `role` does not show it while it is silent.
         let fields = if self.is_observer(member) { fields.raw("observer", "true") } else { fields };
         let clock = self.clocks.get(&member.member.id);
         let diagnosis = self.diagnosis(member);

@@ -1,4 +1,5 @@
-//! The part of `synod status` that is about the soundness of replicas, and about the planner.
+//! The part of `synod status` that is about the health of replicas, and about the planner. In a
+//! divided keyspace, each member reports its view of these as an [`Outlook`].
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,8 @@ use super::planner::{self, NEARLY_FULL_PERCENT};
 pub(super) struct Outlooks(pub BTreeMap<u64, Outlook>);
 
 impl Outlooks {
-    /// Whether some member serves worse than it seems to, or soon will. Only the leader's view of
-    /// the others counts.
+    /// Whether a member is behind or nearly full according to the leader, or says itself that it
+    /// does not reach some shards. Any of these makes the cluster degraded.
     pub fn show_trouble(&self, leader: Option<u64>) -> bool {
         let is_troubled = |outlook: &Outlook| {
             let has_nearly_full = outlook.fill_percents.values().any(|fill| *fill > NEARLY_FULL_PERCENT);
@@ -21,14 +22,16 @@ impl Outlooks {
         self.of(leader).is_some_and(is_troubled) || self.0.values().any(|outlook| outlook.is_cut_off)
     }
 
-    /// Sentences, each with a space before it.
+    /// Sentences about the members that do not reach some shards, and about the leader's outlook.
+    /// Each has a space before it.
     pub fn complaints(&self, leader: Option<u64>, name: &dyn Fn(u64) -> String) -> String {
         let cut_off = self.0.iter().filter(|(_, outlook)| outlook.is_cut_off);
         let cut_off = cut_off.map(|(id, _)| format!(" {} does not reach some shards.", name(*id)));
         cut_off.chain(self.of(leader).map(|outlook| planner::sentences(outlook, name))).collect()
     }
 
-    /// Whether the planner leaves some shard without what it needs, for a reason.
+    /// Whether the leader's planner leaves some shard without this `need`, for this `reason`. Both
+    /// are words of an `Obstacle`, such as `room` and `off`.
     pub fn waits(&self, leader: Option<u64>, need: &str, reason: &str) -> bool {
         let Some(outlook) = self.of(leader) else { return false };
         outlook.obstacles.iter().any(|obstacle| obstacle.need == need && obstacle.reason == reason)

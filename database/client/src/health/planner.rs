@@ -26,6 +26,7 @@ pub(super) fn sentences(outlook: &Outlook, name: &dyn Fn(u64) -> String) -> Stri
         sentences.push(are(&outlook.leaving) + " leaving");
     }
 
+    // The members that are away, grouped by the words for the rest of their absence.
     let mut away = BTreeMap::<String, Vec<u64>>::new();
     for (id, seconds) in &outlook.away_seconds {
         away.entry(words::time(*seconds)).or_default().push(*id);
@@ -104,7 +105,8 @@ fn about_members(assessment: &Assessment, name: &dyn Fn(u64) -> String) -> Vec<S
     sentences
 }
 
-/// A sentence without a full stop about the shards that the loss of a zone would stop or lose.
+/// A sentence without a full stop about the loss of one zone. That could leave `stopped` shards
+/// without a majority, and `lost` shards without a running replica.
 fn about_loss_of_zone(stopped: usize, lost: usize) -> String {
     if stopped == 0 {
         "Every shard survives the loss of a zone".to_owned()
@@ -118,7 +120,8 @@ fn about_loss_of_zone(stopped: usize, lost: usize) -> String {
     }
 }
 
-/// Such as `9 shards lack a copy: no member has room`.
+/// A sentence without a full stop about shards for which the planner cannot do what they need, such
+/// as `9 shards lack a copy: no member has room`.
 pub(super) fn obstacle(Obstacle { need, reason, ranks, key, .. }: &Obstacle) -> String {
     let form = |singular, plural| verb(ranks.len(), singular, plural);
     if reason == "single_key" {

@@ -20,12 +20,15 @@ enum Error<'e> {
     NoLeader,
     Stalled,
     Recovering,
+    /// The member's advice for a cluster in which too few members have their data to elect a
+    /// leader.
     Advice,
     /// Every member lists the alarms of the whole cluster.
     Alarm {
         member: u64,
         kind: &'e str,
     },
+    /// An unknown error, which counts as much as an alarm.
     Other,
 }
 
@@ -105,10 +108,12 @@ impl Grouped {
     }
 }
 
-/// How new a member's log is. The fields count in their order.
+/// How new a member's log is. The fields are compared in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Recency {
     has_entries: bool,
+    /// Whether the member has not diverged. For an earlier version, it says that the member is
+    /// neither stalled nor recovering.
     is_sound: bool,
     term: u64,
     index: u64,
@@ -188,8 +193,9 @@ impl Report {
         }
     }
 
-    /// What to do if no member can become the leader. Each member advises by those that it hears.
-    /// Only the one with the newest log cannot overlook that log, so its advice counts.
+    /// What to do if no member can become the leader. Each member bases its advice on the members
+    /// that it hears, and so may overlook the newest log. Only the member that has that log cannot,
+    /// so its advice counts.
     pub(super) fn advice_on_forcing(&self) -> Option<String> {
         if self.answering().any(|(_, status)| status.leader != 0) || self.views.is_split() {
             return None;
@@ -198,6 +204,7 @@ impl Report {
         let answering = self.members.iter().filter(|member| member.answer.is_ok());
         let newest = answering.max_by_key(|member| self.recency(member))?;
         if let Some(advice) = newest.errors().find(|error| Error::of(error) == Error::Advice) {
+            // The member's text begins with "too", which gets a capital here.
             return Some(format!("T{}.{}", &advice[1..], self.advice_on_older_versions(newest)));
         }
 
@@ -237,11 +244,13 @@ impl Report {
         Recency { has_entries: index > 0, is_sound: !member.has_ailment(), term, index }
     }
 
-    /// A sentence about the members beside which the `newest` would not be forced, because they do
-    /// not tell it the ends of their logs. It is empty, or has a space before it.
+    /// A sentence that asks to stop the members of older versions first. A forced start is refused
+    /// while they run, because they do not tell the ends of their logs. `newest` is the member with
+    /// the newest log. The result is empty, or has a space before it.
     fn advice_on_older_versions(&self, newest: &MemberStatus) -> String {
         let diagnosis = self.diagnosis(newest);
-        // In a divided keyspace they must run, and are checked in another way.
+        // In a divided keyspace, the older members must keep running, and are checked in another
+        // way.
         if diagnosis.member_to_force.is_none() || self.shards.is_some() {
             return String::new();
         }
@@ -254,7 +263,7 @@ impl Report {
             }
         }
 
-        // An older version accepts the flag beside any member without a leader.
+        // If the member to force is itself older, it accepts the flag beside any without a leader.
         let is_older_forced = older.iter().any(|member| Some(member.member.id) == diagnosis.member_to_force);
         if older.is_empty() || is_older_forced {
             return String::new();

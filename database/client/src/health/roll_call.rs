@@ -54,6 +54,7 @@ impl Report {
         roll_call.replies.extend(of_members);
         roll_call.replies.extend(of_endpoints);
 
+        // The answers may list members or client URLs that the first list lacks.
         let of_others = join_all(roll_call.unasked().into_iter().map(of_member)).await;
         roll_call.replies.extend(of_others);
         Ok(roll_call.report())
@@ -66,7 +67,8 @@ impl Reply {
         Reply { urls, expected, answer: answer.map_err(|failure| failure.message.unwrap_or_default()) }
     }
 
-    /// The member that has answered.
+    /// The id of the member that has answered, which may not be the expected one. `None` if nobody
+    /// has.
     fn author(&self) -> Option<u64> {
         let summary = self.answer.as_ref().ok()?;
         summary.status.header.as_ref().map(|header| header.member_id).or(self.expected)
@@ -115,7 +117,8 @@ impl RollCall {
             }
         }
 
-        // Otherwise the row of a silent member says the same.
+        // Silent endpoints are named only if all members answer. Otherwise the row of a silent
+        // member probably says the same.
         if report.members.iter().all(|member| member.answer.is_ok()) {
             let silent =
                 self.replies.iter().filter(|reply| reply.expected.is_none() && reply.answer.is_err());
@@ -145,7 +148,8 @@ impl RollCall {
         best.map_or(&self.first, |(_, list)| list)
     }
 
-    /// A member with the name and the client URLs that only other lists or its own answer have.
+    /// Fills in a member's missing name and client URLs from the other lists. If the member has
+    /// answered, it gets the URLs at which it did.
     fn completed(&self, mut member: Member) -> Member {
         for other in self.lists().flat_map(|list| &list.members) {
             if other.id == member.id && member.name.is_empty() {
@@ -168,7 +172,8 @@ impl RollCall {
             return own.answer.clone();
         }
         let Some(reply) = self.replies.iter().find(|reply| reply.expected == Some(id)) else {
-            // Without a leader, all that answer may have lost the entry with its client URLs.
+            // Nobody had a client URL for it. With a leader, that means that it has never started.
+            // Without one, all that answer may have lost the entry with its client URLs.
             let is_known = self.summaries().any(|summary| summary.status.leader != 0);
             let reason =
                 if is_known { "not started yet" } else { "no client URL is known; give its endpoint" };

@@ -17,13 +17,14 @@ const LOG_ENTRIES_NOTABLE: u64 = 10_000;
 /// The state of the shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// It is that of the shard in the worst state.
+    /// The verdict on the shard in the worst state.
     pub verdict: Verdict,
-    /// The number of further replicas that any shard may lose and still take changes.
+    /// The number of further replicas that any shard may lose and still take changes; `None` if
+    /// some shard has no majority.
     pub(crate) losses_allowed: Option<usize>,
-    /// Sentences, each with a space before it.
+    /// The sentences about the shards, each with a space before it.
     pub text: String,
-    /// The names of the members of the shards without a running replica.
+    /// The names of the members that hold a shard of which no replica answers.
     lost: Vec<String>,
     /// The members that shall hold a shard and do not answer, in ascending order.
     down: Vec<u64>,
@@ -35,6 +36,7 @@ pub struct Health {
     able: Vec<u64>,
     /// The number of shards.
     count: usize,
+    /// The number of replicas that each shard shall have.
     copies: u32,
 }
 
@@ -44,6 +46,7 @@ impl Health {
         if !map.divided {
             return None;
         }
+        // The members were not asked for their maps, so an empty one stands for each answer.
         let peer = |status: &MemberStatus| Peer {
             member: status.member.clone(),
             answer: status.answer.as_ref().map(|_| ListResponse::default()).map_err(String::clone),
@@ -59,19 +62,26 @@ impl Health {
         Health::with_ailing(survey, &[])
     }
 
-    /// The `ailing` members may serve now, but they cannot stand in for a replica that is lost.
+    /// The `ailing` members are stalled or recovering. They may serve now, but they cannot stand in
+    /// for a replica that is lost.
     fn with_ailing(survey: &Survey, ailing: &[u64]) -> Health {
         let shards = &survey.map.shards;
         let copies = survey.map.copies as usize;
         let ranks = |is: &dyn Fn(usize, &Shard) -> bool| -> Vec<usize> {
             (0..shards.len()).filter(|rank| is(*rank, &shards[*rank])).collect()
         };
-        // A replica that catches up counts, as it does for the members that take changes.
+        // The replicas that answer. One that catches up counts, as it does when the members decide
+        // whether to take a change.
         let up = |shard: &Shard| shard.replicas.iter().filter(|id| survey.answer(**id).is_some()).count();
+        // The replicas that answer beyond a majority; `None` without a majority.
         let spare = |shard: &Shard| up(shard).checked_sub(shard.replicas.len() / 2 + 1);
         let weak = |shard: &Shard| shard.replicas.iter().filter(|id| ailing.contains(id)).count();
+        // `None` is the least `Option`, so a single shard without a majority makes the result
+        // `None`.
         let losses_allowed =
             shards.iter().map(|shard| Some(spare(shard)?.saturating_sub(weak(shard)))).min().flatten();
+        // The ranks of the shards of which no replica answers, of those with only a minority, and
+        // of those with a majority but fewer replicas than wanted.
         let away = ranks(&|_, shard| up(shard) == 0);
         let frozen = ranks(&|_, shard| up(shard) > 0 && spare(shard).is_none());
         let short = ranks(&|_, shard| spare(shard).is_some() && up(shard) < copies);
@@ -85,6 +95,7 @@ impl Health {
         }
         let mut say = |ranks: &[usize], singular, plural| {
             if !ranks.is_empty() {
+                // The phrase begins with "shard", which gets a capital here.
                 text += &format!(" S{} {}.", &words::shards(ranks)[1..], verb(ranks.len(), singular, plural));
             }
         };
@@ -130,9 +141,9 @@ impl Health {
         }
     }
 
-    /// A sentence about a step that can bring all copies back now, unless the present plan does
-    /// that. The leader has tried the step with the function that would refuse it, and names it in
-    /// its `outlook`.
+    /// A sentence about a step that can bring all copies back now. It is empty if the present plan
+    /// does that, or if no step is known. The leader names the step in its `outlook`, after trying
+    /// it with the function that would refuse it.
     pub fn advice(&self, outlook: &Outlook, name: &dyn Fn(u64) -> String) -> String {
         if !self.lost.is_empty() {
             let lost = listed(&self.lost);
@@ -173,8 +184,8 @@ impl Health {
         }
     }
 
-    /// The remedy as far as it can be told without sizes. A leader of an earlier version names
-    /// none.
+    /// A stand-in for the assessment that a leader of an earlier version does not give. It has the
+    /// remedy as far as that can be told without the sizes of the shards.
     fn estimate(&self, outlook: &Outlook) -> Assessment {
         let waits_for = |reason| {
             outlook.obstacles.iter().any(|obstacle| obstacle.need == "copy" && obstacle.reason == reason)

@@ -13,19 +13,21 @@ const MANUAL: &str = "see \"A split cluster\" in docs/operate/recovery.md";
 /// One member's view of its cluster.
 #[derive(Debug)]
 struct View {
+    /// The id of its cluster.
     cluster: u64,
     id: u64,
-    /// 0 if it knows none.
+    /// The id of its leader; 0 if it knows none.
     leader: u64,
     term: u64,
     revision: i64,
     /// The end of its log; `None` if it does not tell.
     last_index: Option<u64>,
-    /// `None` if it does not tell.
+    /// The ids in its list of members; `None` if it does not give one.
     members: Option<BTreeSet<u64>>,
 }
 
 impl View {
+    /// Whether this member's list is known to lack the other member.
     fn lacks(&self, other: &View) -> bool {
         self.members.as_ref().is_some_and(|members| !members.contains(&other.id))
     }
@@ -40,6 +42,7 @@ impl View {
 #[derive(Debug, Default)]
 pub struct Views {
     views: Vec<View>,
+    /// The names from all lists, by id.
     names: BTreeMap<u64, String>,
 }
 
@@ -82,8 +85,8 @@ impl Views {
         vec![format!("The leader {} does not list {}.", self.name_of(leader.id), self.names_of(&strangers))]
     }
 
-    /// What to do about it. A member that is given up may have writes that no other has, so the
-    /// advice compares the revisions.
+    /// What to do about a split, or about members that the leader does not list. A member that is
+    /// given up may have writes that no other has, so the advice compares the revisions.
     pub fn advice(&self) -> Option<String> {
         if self.is_split() {
             let mut revisions = Vec::new();
@@ -103,8 +106,8 @@ impl Views {
         let (leader, strangers) = self.strangers()?;
         let newest = strangers.iter().max_by_key(|view| view.revision)?;
         if newest.revision <= leader.revision {
-            // Without a leader, a member does not apply the last entries that it had before a
-            // crash.
+            // A lower revision proves little. Without a leader, a member does not apply the last
+            // entries that it had before a crash. So the ends of the logs are compared too.
             if let Some(longest) = strangers.iter().max_by_key(|view| view.last_index)
                 && let (Some(theirs), Some(own)) = (longest.last_index, leader.last_index)
                 && theirs > own
@@ -132,7 +135,7 @@ impl Views {
         ))
     }
 
-    /// The groups of members that agree on the cluster and its leader.
+    /// The groups of members that agree on the cluster and its leader, by the ids of these two.
     fn sides(&self) -> BTreeMap<(u64, u64), Vec<&View>> {
         let mut sides: BTreeMap<(u64, u64), Vec<&View>> = BTreeMap::new();
         for view in &self.views {

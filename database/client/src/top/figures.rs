@@ -20,7 +20,7 @@ pub enum Column {
     History,
 }
 
-/// The names of the columns in JSON.
+/// The names of the columns in JSON, in the order of `Column`.
 const NAMES: [&str; 9] = [
     "requests_per_second",
     "reads_per_second",
@@ -44,7 +44,8 @@ impl Figures {
         figures
     }
 
-    /// The numbers of a row that covers this period.
+    /// The numbers of a member's row that covers `seconds`. The rates of bytes stay 0 without
+    /// `counts_bytes`.
     pub(super) fn of_row(row: &Row, seconds: f64, counts_bytes: bool) -> Figures {
         let mut figures = match Kind::try_from(row.kind) {
             Ok(Kind::Requests) => Figures::of(Column::Requests, row.count / seconds),
@@ -76,7 +77,7 @@ impl Figures {
 
     /// Its largest share of any column of the whole.
     pub(super) fn share_of(&self, whole: &Figures) -> f64 {
-        // `max` ignores the columns in which the whole has nothing.
+        // A column in which the whole has nothing gives NaN, which `max` ignores.
         self.0.iter().zip(whole.0).map(|(own, whole)| own / whole).fold(0.0, f64::max)
     }
 

@@ -33,18 +33,19 @@ pub struct Top {
     pub prefix: Bytes,
     /// The longest period that any member has reported.
     pub seconds: f64,
-    /// The members that have not answered, with the reasons.
+    /// The names of the members that have not answered, each with the reason.
     pub missing: Vec<(String, String)>,
     /// The age of the oldest count of sizes, in seconds.
     pub sizes_age: f64,
     /// Whether a member is counting sizes that are needed.
     pub is_counting: bool,
+    /// The sums of the members' rows by their key, which may be only the beginning of a real one.
     keys: BTreeMap<Bytes, Figures>,
     /// By address and user.
     clients: BTreeMap<(String, String), Usage>,
     /// The requests per second in steps of ten seconds, the newest first.
     rates: Vec<f32>,
-    /// The keys whose sizes are known.
+    /// The ranges of keys whose sizes are known.
     sized: Vec<Span>,
 }
 
@@ -60,7 +61,7 @@ struct Usage {
 pub struct Client<'t> {
     /// Its IP address.
     pub address: &'t str,
-    /// Empty if it has none.
+    /// Its user; empty if it has none.
     pub user: &'t str,
     /// Its sums.
     pub figures: Figures,
@@ -86,9 +87,12 @@ impl Top {
             self.add_key(row, seconds);
         }
 
+        // The rows by client alone are more exact, but only those with keys are limited to the
+        // prefix.
         let client_rows = if self.prefix.is_empty() { clients } else { keys };
         for row in client_rows {
-            // The bytes of a call include those of its reads and changes.
+            // Among the rows by client, the bytes of a call include those of its reads and changes.
+            // They must not be counted twice.
             let counts_bytes = !self.prefix.is_empty() || matches!(row.kind(), Kind::Requests | Kind::Events);
             let own = Figures::of_row(&row, seconds, counts_bytes);
             let usage = self.clients.entry((row.address, row.user)).or_default();
@@ -101,6 +105,7 @@ impl Top {
     pub fn add_sizes(&mut self, sizes: SizesResponse) {
         for row in &sizes.rows {
             if !self.sized.iter().any(|span| contains(span, &row.key)) {
+                // Sizes are no rates, so the period has no effect.
                 self.add_key(row, 1.0);
             }
         }
@@ -125,8 +130,8 @@ impl Top {
         false
     }
 
-    /// Whether another member should be asked for sizes. None is made to count while another one is
-    /// counting, which may have all keys.
+    /// Whether another member should be asked for sizes. That is not so while a member is still
+    /// counting, because it may have all keys.
     pub fn wants_sizes(&self) -> bool {
         !self.has_sizes() && !self.is_counting
     }
@@ -145,7 +150,7 @@ impl Top {
         total
     }
 
-    /// The clients with the largest shares of any column, by their requests.
+    /// The clients with the largest shares of any column, sorted by their requests.
     pub fn clients(&self, rows_max: usize) -> Vec<Client<'_>> {
         let mut clients = Vec::from_iter(self.clients.iter().map(|((address, user), usage)| Client {
             address,

@@ -25,7 +25,8 @@ pub fn choose(root: &Bytes, keys: &[(Bytes, Figures)], rows_max: usize) -> Vec<P
     let whole = sum(keys);
     let mut rows = vec![Prefix { prefix: root.clone(), depth: 0, figures: whole }];
     rows.extend(below(root.len(), keys, &whole, 1));
-    // No row has a larger share than those that include it, so these stay too.
+    // The rows with the largest shares are kept, in their order. No row has a larger share than
+    // those that include it, so a row that is kept keeps these too.
     let mut ranks = Vec::from_iter(0..rows.len());
     let share = |rank: &usize| rows[*rank].figures.share_of(&whole);
     ranks[1..].sort_by(|one, other| share(other).total_cmp(&share(one)));
@@ -34,13 +35,16 @@ pub fn choose(root: &Bytes, keys: &[(Bytes, Figures)], rows_max: usize) -> Vec<P
     ranks.into_iter().map(|rank| rows[rank].clone()).collect()
 }
 
-/// The rows for keys that share their first `length` bytes, the heaviest first.
+/// The rows for keys that share their first `length` bytes, the heaviest first, each followed by
+/// its deeper rows. `whole` has the sums against which shares are measured.
 fn below(length: usize, keys: &[(Bytes, Figures)], whole: &Figures, depth: usize) -> Vec<Prefix> {
+    // The length of a key's prefix up to and with its next separator, or that of the whole key.
     let next_length = |key: &Bytes| {
         let separator = key.iter().skip(length).position(|byte| SEPARATORS.contains(byte));
         separator.map_or(key.len(), |at| length + at + 1)
     };
     let groups = keys.chunk_by(|(one, _), (other, _)| one[..next_length(one)] == other[..next_length(other)]);
+    // A key that equals the shared prefix gets no deeper row.
     let groups = groups.filter(|group| first_key(group).len() > length);
     let mut groups = Vec::from_iter(groups.map(|group| (sum(group), group)));
     groups.retain(|(figures, _)| figures.share_of(whole) >= SHARE_MIN);
@@ -51,7 +55,7 @@ fn below(length: usize, keys: &[(Bytes, Figures)], whole: &Figures, depth: usize
         let key = first_key(group);
         let prefix = key.slice(..next_length(key));
         let mut deeper = below(prefix.len(), group, whole, depth + 1);
-        // A row that only repeats the next one says nothing.
+        // A prefix whose load is nearly all in its first deeper row is left out.
         if deeper.first().is_some_and(|next| figures.without(&next.figures).share_of(whole) < SHARE_MIN) {
             for row in &mut deeper {
                 row.depth -= 1;

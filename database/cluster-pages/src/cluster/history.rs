@@ -27,18 +27,21 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct History {
+    /// What is remembered of each member, by its id.
     members: BTreeMap<u64, Known>,
     /// The newest term in which a leader was seen.
     led_term: u64,
+    /// Whether the last news about the leader was that there is none.
     is_leaderless: bool,
     /// When the button last reported a crash or an election. A round that began earlier is out of
     /// date about the leader.
     button_reported_at: Option<Instant>,
     last_round: Option<Instant>,
-    /// From the last round that had counters.
+    /// The counts of requests in the last round that was used for a sample.
     counted: Option<Counts>,
+    /// The intervals of the chart, oldest first.
     samples: VecDeque<Sample>,
-    /// Oldest first.
+    /// The newest events, oldest first.
     events: Vec<Event>,
 }
 
@@ -72,6 +75,7 @@ struct Moment {
     is_exact: bool,
 }
 
+/// The requests that all members have answered in one interval.
 struct Sample {
     from: Instant,
     to: Instant,
@@ -80,6 +84,7 @@ struct Sample {
 
 struct Event {
     moment: Moment,
+    /// The word for its kind in the JSON, such as `silent` or `leader`.
     kind: &'static str,
     /// A few words for the chart.
     label: String,
@@ -87,6 +92,7 @@ struct Event {
 }
 
 impl History {
+    /// Learns from a new round.
     pub fn observe(&mut self, round: &Round) {
         let is_exact = self.last_round.is_some_and(|last| round.at.duration_since(last) <= PAUSE_MAX);
         let moment = Moment { at: round.at, is_exact };
@@ -102,7 +108,8 @@ impl History {
         self.last_round = Some(round.at);
     }
 
-    /// Whether the next round comes too late to tell when the requests since the last one came.
+    /// Whether a round at `now` comes too long after the last counts to tell when the requests in
+    /// between came. That round should then ask for the traffic that the members remember.
     pub fn has_paused(&self, now: Instant) -> bool {
         self.counted.as_ref().is_none_or(|counted| now.duration_since(counted.at) > PAUSE_MAX)
     }
@@ -178,6 +185,7 @@ impl History {
         }
     }
 
+    /// Adds the samples for the time since the last counts. Only a round for root has counts.
     fn count_requests(&mut self, round: &Round) {
         let counts =
             round.details.iter().filter_map(|(id, details)| Some((*id, details["answered"].as_u64()?)));
@@ -198,7 +206,8 @@ impl History {
         self.samples.retain(|sample| round.at.duration_since(sample.to) <= CHART_SPAN);
     }
 
-    /// Adds samples for a pause, as far back as any member remembers it.
+    /// Adds samples for the pause from `since` to `until`, as far back as any member remembers its
+    /// traffic. `since` is `None` if there were no counts before.
     fn recall(&mut self, round: &Round, since: Option<Instant>, until: Instant) {
         let ago = |at| round.at.duration_since(at);
         let remembered = round.traffic.iter().flat_map(steps).map(|step| step.began_ago).fold(0.0, f64::max);
@@ -207,7 +216,7 @@ impl History {
         // The later of the two times, or the only one that is known.
         let Some(mut from) = remembered_since.max(since) else { return };
         while from < until {
-            // A short rest joins the last step.
+            // A short remainder joins the last step.
             let step_end = from + TRAFFIC_STEP;
             let to = if step_end + PAUSE_MAX < until { step_end } else { until };
             let oldest = ago(from).as_secs_f64();
@@ -233,7 +242,8 @@ impl History {
         self.add(moment, "silent", format!("{name} is stopped"), text);
     }
 
-    /// Notes an election that was watched more closely than rounds can.
+    /// Notes an election that the button has watched, which gives a more exact time than rounds
+    /// can. `gap` is the time without a leader.
     pub fn elected(&mut self, name: &str, term: u64, at: Instant, gap: Duration) {
         self.button_reported_at = Some(at);
         let addition = format!(", after {} without a leader", super::in_words(gap));
@@ -280,7 +290,8 @@ impl History {
 }
 
 impl Counts {
-    /// Every counter is 0 at its member's start, which serves as a round before the first.
+    /// Counts of 0 at the start of the youngest member, which stand in for a round before the
+    /// first. Every counter is 0 at its member's start.
     fn at_start(round: &Round, counts: &BTreeMap<u64, u64>) -> Option<Counts> {
         let youngest = counts.keys().filter_map(|id| round.uptime(*id)).min()?;
         let at = round.at.checked_sub(youngest)?;

@@ -1,6 +1,9 @@
 //! The routes of the Cluster page and the member page.
 //!
-//! Members are asked only when a page asks, and all pages share a round of questions for a second.
+//! Members are asked only when a page asks. A *round* is one set of questions to all members, and
+//! all pages share its answers for a second. A *visitor* is the sender of a request, with its
+//! permissions. The page of a development cluster also has a *button* that crashes the leader
+//! (`stop.rs`).
 
 mod history;
 mod record;
@@ -29,7 +32,7 @@ const ROUND_LIFETIME: Duration = Duration::from_secs(1);
 pub struct Cluster {
     members: Arc<Members>,
     recorder: Recorder,
-    /// Only a development cluster has one.
+    /// The handle with which the button crashes a member. Only a development cluster has one.
     crasher: Option<Crasher>,
     /// The newest round. It stays locked while the next one is under way.
     round: Arc<tokio::sync::Mutex<Option<Arc<Round>>>>,
@@ -55,7 +58,7 @@ impl Cluster {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A round that is at most a second old, with the details if the visitor may see them.
+    /// A round that is at most a second old. For root, it is one that has the members' details.
     async fn round(self: &Arc<Self>, visitor: &Visitor) -> Result<Arc<Round>, Error> {
         let arrived = Instant::now();
         let mut newest = Arc::clone(&self.round).lock_owned().await;

@@ -1,4 +1,5 @@
-//! Starts recordings for visitors. There is one at a time, which all of them share.
+//! Starts recordings of the members' steps for visitors, who can then view them as a run. There is
+//! one recording at a time, which all visitors share.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,6 +19,7 @@ const END_POLL: Duration = Duration::from_millis(10);
 pub struct Recorder {
     members: Arc<Members>,
     runs: Arc<Runs>,
+    /// Whether a recording may have the values of keys.
     shows_values: bool,
     /// Held while a recording starts.
     starting: tokio::sync::Mutex<()>,
@@ -56,8 +58,8 @@ impl Recorder {
         self.current().map(|(recording, _)| recording.id().to_owned())
     }
 
-    /// The recording that is under way, if it lasts for `needed` more. Otherwise a new one takes
-    /// its place.
+    /// Returns the recording that is under way, if it will last for at least `needed`. Otherwise it
+    /// ends that one, and starts a new one of this `length`.
     pub async fn start(
         &self,
         visitor: &Visitor,

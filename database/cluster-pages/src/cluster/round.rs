@@ -34,7 +34,8 @@ pub struct Round {
 }
 
 impl Round {
-    /// Asks all members, with the permissions of one visitor.
+    /// Asks all members, with the permissions of one visitor. `has_paused` says that the chart
+    /// lacks the last seconds or minutes, so that the remembered traffic is needed too.
     pub async fn ask(members: &Members, visitor: &Visitor, has_paused: bool) -> Round {
         let at = Instant::now();
         let listed = members.list().await;
@@ -54,6 +55,7 @@ impl Round {
         let details = details.collect();
 
         let mut report = Report::of_summaries(listed.into_iter().zip(summaries), members.observers());
+        // The shard map comes from the member that has applied most.
         if let Some(informant) = report.informant() {
             let mut client = client::shards(members.connections.to(informant, &None));
             report.shards = match timeout(ANSWER_TIME_MAX, client.replicas(ReplicasRequest {})).await {

@@ -23,7 +23,7 @@ pub const TIME_MAX: Duration = Duration::from_secs(20);
 /// The longest wait for the put and for the election. A cluster of two has no majority until its
 /// leader is back.
 const OUTCOME_TIME_MAX: Duration = Duration::from_secs(12);
-/// The recording also shows how the stopped member catches up.
+/// The recording lasts beyond the restart, to show how the stopped member catches up.
 const RECORDING_LENGTH: Duration = DOWNTIME.saturating_add(Duration::from_secs(3));
 /// How often the members of this process are checked for a new leader.
 const ELECTION_POLL: Duration = Duration::from_millis(1);
@@ -46,10 +46,11 @@ struct Sent {
     through: String,
     sent: Instant,
     answered: Instant,
-    /// The revision.
+    /// The revision at which it was stored, or its error.
     result: Result<i64, Error>,
 }
 
+/// A new leader, with the time at which this process has noticed it.
 struct Election {
     leader: String,
     term: u64,
@@ -112,9 +113,11 @@ impl Cluster {
         Ok(json!({"sentence": sentence, "revision": revision, "steps": []}))
     }
 
+    /// Runs the experiment, and returns its story for the page.
     pub(super) async fn stop_leader(&self, visitor: &Visitor, put: Put) -> Result<Value, Error> {
         let crasher = self.crasher.as_ref().expect("only a development cluster has the route");
         let busy = || Error::new(409, "a member is stopped already, and restarts in a few seconds");
+        // Only one member may be down at a time. The turn is the right to crash one.
         let turn = crasher.turn().ok_or_else(busy)?;
         let no_leader = || Error::new(409, "no member of this process leads at the moment");
         self.local_voters().await.leader.ok_or_else(no_leader)?;
@@ -125,10 +128,12 @@ impl Cluster {
                 recording.note(text);
             }
         };
+        // The leader is looked up again, since it may have changed while the recording began.
         let LocalVoters { leader, others } = self.local_voters().await;
         let (leader, term) = leader.ok_or_else(no_leader)?;
         let stopped = name(&leader);
         {
+            // A handle keeps its member's files open, so none may outlive this block.
             let mut backends = self.members.local.backends().into_iter();
             let backend = backends.find(|backend| backend.identity().member_id == leader.id);
             drop(backends);
@@ -197,7 +202,8 @@ struct Step {
     text: String,
 }
 
-/// The outcome in a sentence, and the steps with their times since the crash.
+/// The outcome in a sentence, and the steps with their times since the crash at `began`. `put` is
+/// `None` if no member was left to take it, and `election` if none was seen in time.
 fn tell(stopped: &str, began: Instant, put: Option<&Sent>, election: Option<&Election>) -> Value {
     let mut steps = Vec::new();
     let mut add = |at, kind, text| steps.push(Step { at, kind, text });

@@ -10,7 +10,7 @@ use super::history::{History, age_ms};
 use super::round::Round;
 use crate::login::Visitor;
 
-/// The slow requests that the Cluster page lists.
+/// The most slow requests that the Cluster page lists.
 const SLOW_REQUESTS_MAX: usize = 5;
 
 pub struct View<'a> {
@@ -58,7 +58,8 @@ impl View<'_> {
         }))
     }
 
-    /// A part of the cluster's state as the leader sees it, or else as any member does.
+    /// A field of the details that is about the whole cluster, as the leader sees it, or else as
+    /// any member does. `None` unless the visitor is root.
     fn common(&self, part: &str) -> Option<&Value> {
         if !self.visitor.is_root {
             return None;
@@ -69,6 +70,8 @@ impl View<'_> {
         seen.map(|details| &details[part])
     }
 
+    /// A member's answer to `Inspect/Member`; `null` if it has given none, or the visitor is not
+    /// root. A round may have details even then, because visitors share it.
     fn details(&self, member: &MemberStatus) -> &Value {
         if !self.visitor.is_root {
             return &Value::Null;
