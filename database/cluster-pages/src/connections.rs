@@ -34,11 +34,12 @@ pub type Token = Option<MetadataValue<Ascii>>;
 
 /// The connections of all visitors.
 pub struct Connections {
-    /// The member that serves the pages.
+    /// The id of the member that serves the pages, and the way to it within the process. `None` for
+    /// a development cluster.
     own: Option<(u64, InProcess)>,
     /// The certificates for other members.
     options: Options,
-    /// By member, and by whether the member's certificate is verified.
+    /// The open channels, by the member's id and by whether its certificate is verified.
     channels: Mutex<BTreeMap<(u64, bool), Opened>>,
 }
 
@@ -68,8 +69,9 @@ impl Connections {
 
     /// A channel to a member, for the visitor with this token.
     pub fn to(&self, member: &Member, token: &Token) -> Channel {
-        // Without an authority, as with `--auto-tls`, the others could never be asked for their
-        // status. A token is a secret, so it goes only to a member that is verified.
+        // Without a trusted authority, as with `--auto-tls`, no member passes verification, so the
+        // other members could never be asked for their status. Verification is then skipped, unless
+        // the visitor has a token: a token is a secret, and goes only to a verified member.
         let is_verified = self.options.authorities.is_some() || token.is_some();
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (member.id, is_verified);
@@ -88,11 +90,13 @@ impl Connections {
         channels.retain(|(id, _), _| members.iter().any(|member| member.id == *id));
     }
 
+    /// A channel that connects at its first call.
     fn open(&self, member: &Member, is_verified: bool) -> transport::Channel {
         let own = self.own.clone().filter(|(id, _)| *id == member.id);
         let endpoints = member.client_ur_ls.clone();
         let options =
             Arc::new(Options { endpoints, skip_verification: !is_verified, ..self.options.clone() });
+        // The URL is a placeholder, because `connect` chooses the address.
         let endpoint = transport::Endpoint::from_static("http://localhost")
             .http2_keep_alive_interval(options.keepalive_time)
             .keep_alive_timeout(options.keepalive_timeout);

@@ -44,8 +44,9 @@ impl Drop for Serving {
 }
 
 impl Port {
-    /// The port below a development cluster's first one, or any free port. It is on loopback,
-    /// because these pages let everybody change keys and stop members.
+    /// Binds the port just below `clients`, the first client address of a development cluster, or
+    /// else any free port. It is on loopback, because these pages let everybody change keys and
+    /// stop members.
     pub fn below(clients: SocketAddr) -> io::Result<Port> {
         let ip = if clients.ip().is_loopback() { clients.ip() } else { Ipv4Addr::LOCALHOST.into() };
         let bind = |port| bind_tcp(SocketAddr::new(ip, port), SocketOptions::default());
@@ -59,13 +60,14 @@ impl Port {
         Ok(Port { listener, options: Options::default(), url })
     }
 
-    /// The port of `--web-listen`.
+    /// Binds the port of `--web-listen`.
     pub fn of_member(config: &ServeConfig, web: &WebConfig) -> Result<Port, Failure> {
         let mut options = Options { hosts: web.hosts.clone(), tls: None };
         if web.url.is_tls
             && let Some(files) = &config.client_tls
         {
             options.tls = Some(server_tls(files)?);
+            // The names in the certificate are accepted in the header `Host` too.
             options.hosts.extend(names_in(&files.certificate).unwrap_or_default());
         }
 
@@ -80,6 +82,7 @@ impl Port {
             ))
         })?;
 
+        // The configuration may have the port 0, for which the system chooses one.
         address.set_port(listener.local_addr().map_or(address.port(), |bound| bound.port()));
         let scheme = if web.url.is_tls { "https" } else { "http" };
         Ok(Port { listener, options, url: format!("{scheme}://{address}") })
@@ -92,6 +95,7 @@ impl Port {
         crasher: Crasher,
         mount_others: impl FnOnce(Site) -> Site,
     ) -> Serving {
+        // Visitors of a development cluster may always write.
         let site = site(Members::new(local, Connections::plain()), true, Some(crasher)).flag("dev");
         self.serve(mount_others(site))
     }
@@ -108,6 +112,8 @@ impl Port {
     }
 }
 
+/// The pages of a cluster with their routes. The site's flags tell the pages which controls to
+/// show. `crasher` crashes members on request, and only a development cluster has one.
 fn site(members: Members, may_write: bool, crasher: Option<Crasher>) -> Site {
     let site = Site::new().section(Section::Cluster).section(Section::Keys);
     let members = Arc::new(members);

@@ -1,4 +1,5 @@
-//! The route of the Load page. The members check that the visitor has the role root.
+//! The route of the Load page, which adds up the traffic of all members and the sizes of the keys,
+//! as `synod top` does. It needs the role root, which the members check too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +37,7 @@ impl Load {
         if prefix.len() > PREFIX_BYTES_MAX {
             return Err(Error::bad(format!("expected a prefix of at most {PREFIX_BYTES_MAX} bytes")));
         }
+        // The traffic of this many past seconds is shown.
         let seconds = request.number("seconds")?.unwrap_or(60);
         let asked = TrafficRequest { seconds, prefix: prefix.clone() };
 
@@ -50,6 +52,8 @@ impl Load {
         let mut top = Top::of(prefix.clone());
         for (member, answer) in members.iter().zip(join_all(answers).await) {
             let mut added = answer.map(|traffic| top.add_traffic(traffic));
+            // Every member has its own traffic, but members are asked for sizes only until all
+            // sizes are known or one member is counting them.
             if added.is_ok() && top.wants_sizes() {
                 let sizes = in_time(stub(member).sizes(SizesRequest { prefix: prefix.clone() })).await;
                 added = sizes.map(|sizes| top.add_sizes(sizes));
@@ -68,6 +72,7 @@ impl Routes for Load {
     }
 }
 
+/// Waits up to [`PATIENCE`] for a call. The error is a text for the visitor.
 async fn in_time<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, String> {
     let answer = tokio::time::timeout(PATIENCE, call).await.map_err(|_| "it does not answer")?;
     answer.map(Response::into_inner).map_err(|status| reason(&status))

@@ -2,8 +2,9 @@
 //!
 //! The cookie stands for a token of the cluster (see `sessions.rs`). That token is checked with
 //! every request, and a changed password or role takes effect at once. Members check the calls that
-//! are made for a visitor once more. Only the pages guard the data that they keep for all visitors:
-//! recordings, and the answers of the last round of questions.
+//! are made for a visitor once more. But no member sees a request for the data that the pages keep
+//! for all visitors, so only this module guards it: recordings, and the members' last answers to
+//! the Cluster page.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,10 +25,10 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(3);
 /// The longest wait for a member that must catch up before it knows whether there are users.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(150);
 
-/// The sender of a request.
+/// The sender of a request. The default is an unknown visitor, who has no token and is not root.
 #[derive(Clone, Default)]
 pub struct Visitor {
-    /// `None` in a cluster without users.
+    /// The user's name. `None` in a cluster without users, and for an unknown visitor.
     pub name: Option<String>,
     pub token: Token,
     /// Whether the visitor has the role root, or the cluster has no users.
@@ -38,11 +39,13 @@ impl Visitor {
     /// Identifies the sender of a request.
     pub async fn of(request: &Request, members: &Members) -> Result<Visitor, Error> {
         let anybody = Visitor { is_root: true, ..Visitor::default() };
+        // An open cluster is one that is known to have no users.
         if members.local.is_open() {
             return Ok(anybody);
         }
 
         let backend = members.best_local()?;
+        // `request.token` is the value of the cookie, which names a session.
         let token: Token = request.token.as_ref().and_then(|name| members.sessions.token(name)?.parse().ok());
         let text = token.as_ref().map(|token| token.as_bytes().to_vec().into());
         let credentials = Credentials { token: text, common_name: None };
@@ -61,8 +64,9 @@ impl Visitor {
         Ok(Visitor { name: Some(name), token, is_root })
     }
 
-    /// Identifies the sender of a request for the status. Without a leader no login can be checked,
-    /// so anybody then sees what `synod status` tells everybody.
+    /// Identifies the sender of a request for the status. Without a leader a login may be
+    /// impossible to check. The sender is then an unknown visitor, and sees what `synod status`
+    /// tells everybody.
     pub async fn for_status(request: &Request, members: &Members) -> Result<Visitor, Error> {
         if !has_outage(members) {
             return Visitor::of(request, members).await;
@@ -78,11 +82,13 @@ impl Visitor {
             Some(name) => {
                 Err(Error::new(403, format!("this needs the role root, which {name} does not have")))
             }
+            // The visitor is unknown, because the member cannot tell yet whether there are users.
             None => Err(Error::new(503, "this member has restarted, and waits for a leader")),
         }
     }
 }
 
+/// Whether members run in this process, and none of them knows a leader.
 fn has_outage(members: &Members) -> bool {
     members.best_local().is_ok_and(|backend| backend.position().leader.is_none())
 }
@@ -146,6 +152,7 @@ impl Login {
         if !backend.takes_tickets() {
             return Err(Error::new(404, "this member has no --kerberos-keytab"));
         }
+        // For this route, `request.token` is the value of the header `Authorization`.
         let Some(offer) = request.token.as_ref().filter(|field| Negotiated::is_offer(field)) else {
             let advice = "the browser has sent no ticket; run kinit, and allow Kerberos for this site. \
                           Chromium with a new profile may also need a restart";
@@ -190,8 +197,8 @@ impl Routes for Login {
             match path[..] {
                 ["login"] | ["login", "negotiate"] => Ok(()),
                 _ if is_for_status(&request) => Visitor::for_status(&request, &self.0).await.map(drop),
-                // These routes know the permissions of other users. All others are root's: among
-                // the runs are recordings, which name the keys of every client.
+                // These routes heed the permissions of each user. All others need root, because the
+                // runs that the site shows include recordings, which name the keys of every client.
                 ["cluster" | "members" | "keys" | "key", ..] => {
                     Visitor::of(&request, &self.0).await.map(drop)
                 }

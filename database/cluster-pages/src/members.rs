@@ -11,11 +11,14 @@ use synod_web::Error;
 use super::connections::Connections;
 use super::sessions::Sessions;
 
+/// The state that all routes share.
 pub struct Members {
+    /// The members that run in this process.
     pub local: Arc<LocalMembers>,
     pub connections: Connections,
+    /// The logins of visitors.
     pub sessions: Sessions,
-    /// The newest list, which stays while no member of this process runs.
+    /// The last result of [`Members::list`], which is used while no member of this process runs.
     listed: Mutex<Vec<Member>>,
 }
 
@@ -26,6 +29,8 @@ impl Members {
 
     /// The member of this process that can best serve a request.
     pub fn best_local(&self) -> Result<MemberHandle, Error> {
+        // `false` sorts first. So the best member knows a leader, and next, needs no check of its
+        // callers.
         let flaws = |backend: &MemberHandle| (backend.position().leader.is_none(), backend.is_guarded());
         let best = self.local.backends().into_iter().min_by_key(flaws);
         best.ok_or_else(|| Error::new(503, "no member runs at the moment"))
@@ -58,7 +63,7 @@ impl Members {
         self.best_local().map(|backend| backend.observers()).unwrap_or_default()
     }
 
-    /// The entry of a member of this process.
+    /// The entry in the member list for `id`, which is a member of this process.
     pub async fn entry_of(&self, id: u64) -> Result<Member, Error> {
         let member = self.list().await.into_iter().find(|member| member.id == id);
         member.ok_or_else(|| Error::new(503, "this member does not belong to the cluster"))

@@ -16,13 +16,15 @@ const SESSIONS_MAX: usize = 1_000;
 pub struct Sessions(Mutex<VecDeque<Session>>);
 
 struct Session {
-    /// Comparing hashes tells nothing about the names.
+    /// The hash of the name in the cookie. The time that a comparison of hashes takes tells nothing
+    /// about the names.
     name_hash: Vec<u8>,
+    /// The cluster's token.
     token: String,
 }
 
 impl Sessions {
-    /// Keeps a token, and returns its name.
+    /// Keeps a token, and returns the random name for the cookie.
     pub fn begin(&self, token: String) -> Result<String, Error> {
         let random = generate::<[u8; 24]>(&SystemRandom::new());
         let random = random.map_err(|_| Error::new(500, "the system has no random numbers"))?.expose();
@@ -33,6 +35,7 @@ impl Sessions {
         Ok(name)
     }
 
+    /// The token for the name in a cookie. The session becomes the most recently used one.
     pub fn token(&self, name: &str) -> Option<String> {
         let mut sessions = self.lock();
         let wanted = hash(name);

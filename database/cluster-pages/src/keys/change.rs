@@ -15,7 +15,8 @@ use super::{Store, read_key};
 use crate::errors::of_status;
 
 impl Store {
-    /// Saves `value`, which is escaped if `escaped` is set. The key keeps its lease.
+    /// Saves the `value` of a request's body. If its field `escaped` is true, the text has escapes
+    /// such as `\x00`. An existing key keeps its lease.
     pub(super) async fn save(&self, body: &Value) -> Result<Value, Error> {
         let (key, revision) = key_and_revision(body)?;
         let text =
@@ -40,6 +41,8 @@ impl Store {
         self.change(key, revision, Operation::RequestDeleteRange(delete)).await
     }
 
+    /// Performs `operation` if `key` was last changed at `revision`, where 0 means that the key
+    /// does not exist. Otherwise it fails with 409 and the key's present revision.
     async fn change(&self, key: Bytes, revision: i64, operation: Operation) -> Result<Value, Error> {
         let compare = Compare {
             key: key.clone(),
@@ -60,6 +63,7 @@ impl Store {
             return Ok(json!({"revision": response.header.map(|header| header.revision)}));
         }
 
+        // The key's present revision, or 0 if it does not exist.
         let present = match response.responses.first().and_then(|outcome| outcome.response.as_ref()) {
             Some(Outcome::ResponseRange(range)) => range.kvs.first().map_or(0, |pair| pair.mod_revision),
             _ => 0,

@@ -1,4 +1,7 @@
 //! Groups the keys below a prefix by their next `/`, and adds up their sizes.
+//!
+//! These are the routes `keys/groups` and `keys/size` of the Keys page. Both do a bounded amount of
+//! work for one request, and their answers say whether there is more.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -10,18 +13,22 @@ use synod_web::{Error, Request};
 use super::Store;
 use crate::errors::of_status;
 
-/// The most groups in one answer, and the most pages of keys that are read in search of them.
+/// The most groups in one answer.
 const GROUPS_MAX: usize = 100;
+/// The most pages of keys that are read for one answer. A page is one range request.
 const PAGES_MAX: usize = 150;
+/// The keys of a page in the search for groups.
 const PAGE_KEYS: i64 = 200;
 /// One answer about a size reads about this many bytes, in pages of about a quarter of that.
 const MEASURED_BYTES: usize = 4 << 20;
-/// The keys of the first page of values, and the most keys of any such page. Large values can
-/// follow small ones, so the latter bounds the bytes of a page.
+/// The keys of the first page that is read for a size.
 const FIRST_PAGE_KEYS: i64 = 4;
+/// The most keys of a later one. Large values can follow small ones, so only this bounds the bytes
+/// of a page.
 const VALUE_PAGE_KEYS_MAX: i64 = 32;
 
-/// The first key with `prefix` after `after`. A key is never empty.
+/// The smallest possible key that follows `after` and is not below `prefix`. A key is never empty,
+/// so an empty `after` skips none.
 fn first_key(prefix: &[u8], after: &[u8]) -> Bytes {
     Bytes::from([after, &[0]].concat().max(prefix.to_vec()))
 }
@@ -34,6 +41,7 @@ fn group_of(prefix: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     Some(key[..=name_start + slash].to_vec())
 }
 
+/// The bytes of a parameter that is written with escapes; empty if it is missing.
 fn parameter(request: &Request, name: &str) -> Result<Vec<u8>, Error> {
     unescape(request.parameter(name).unwrap_or_default()).map_err(Error::bad)
 }
@@ -56,6 +64,7 @@ impl Store {
             };
             let page = self.range(page).await.map_err(of_status)?;
 
+            // Only the first group of a page is taken. The next page begins behind all its keys.
             if let Some(group) = page.kvs.iter().find_map(|pair| group_of(&prefix, &pair.key)) {
                 if groups.len() == GROUPS_MAX {
                     break;
@@ -85,6 +94,7 @@ impl Store {
     }
 
     /// The bytes of the next keys and values with `prefix` that follow `after`, without history.
+    /// The answer has the `after` for the next request, or null if no key is left.
     pub(super) async fn size(&self, request: &Request) -> Result<Value, Error> {
         let prefix = parameter(request, "prefix")?;
         let mut after = parameter(request, "after")?;
@@ -105,6 +115,7 @@ impl Store {
             if bytes >= MEASURED_BYTES {
                 break;
             }
+            // The next page has twice as many keys if this one was small, and otherwise half.
             limit = if read < MEASURED_BYTES / 8 {
                 (2 * limit).min(VALUE_PAGE_KEYS_MAX)
             } else {

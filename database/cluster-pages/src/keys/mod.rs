@@ -20,12 +20,14 @@ use super::members::Members;
 
 pub struct Keys {
     pub members: Arc<Members>,
+    /// Whether visitors may save and delete keys.
     pub may_write: bool,
 }
 
 /// One member's store, as one visitor may use it.
 struct Store {
     channel: Channel,
+    /// The member's name.
     member: String,
     /// A member without a leader may lack the newest changes.
     has_leader: bool,

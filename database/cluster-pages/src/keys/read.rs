@@ -52,6 +52,7 @@ impl Store {
         let page = RangeRequest { key, range_end, limit, keys_only: true, ..RangeRequest::default() };
         let found = self.range(page).await.map_err(of_status)?;
 
+        // The number of all keys of the store, which is only counted if none was found.
         let mut in_all = None;
         if found.kvs.is_empty() {
             let all = RangeRequest {
@@ -74,7 +75,8 @@ impl Store {
         }))
     }
 
-    /// The keys and prefixes that a user's roles may read. A search must lie within them.
+    /// The keys and prefixes that a user's roles may read. A search must lie within them. Without a
+    /// user the list is empty.
     pub(super) async fn readable(&self, user: Option<String>) -> Result<Value, Error> {
         let Some(name) = user else { return Ok(json!([])) };
         let mut client = client::auth(self.channel.clone());
@@ -90,9 +92,11 @@ impl Store {
         Ok(Value::Array(ranges))
     }
 
-    /// A key's revisions, newest first, back to its creation. With `before`, only older ones.
+    /// A key's revisions, newest first, back to its creation. With the parameter `before`, only
+    /// older ones. The field `end` of the answer says why the list ends.
     pub(super) async fn revisions(&self, request: &Request) -> Result<Value, Error> {
         let key = Bytes::from(read_key(request.parameter("key"))?);
+        // The revision to read next. 0 is the newest, so `before` must not lead below 1.
         let mut at = request.number::<i64>("before")?.map_or(0, |before| before.max(2) - 1);
         let mut found: Vec<KeyValue> = Vec::new();
         let end = loop {
@@ -103,6 +107,7 @@ impl Store {
                 Err(status) => return Err(of_status(status)),
             }
             match found.last() {
+                // The previous version is the one that was current just before this one.
                 Some(pair) if pair.version > 1 => at = pair.mod_revision - 1,
                 _ => break "created",
             }
@@ -148,7 +153,8 @@ impl Store {
     }
 }
 
-/// As etcdctl prints it. A number in JSON would lose its last digits.
+/// The id of a key's lease in hexadecimal, as etcdctl prints it. A number in JSON would lose its
+/// last digits.
 fn lease_id(pair: &KeyValue) -> Option<String> {
     (pair.lease != 0).then(|| format!("{:016x}", pair.lease))
 }
@@ -158,6 +164,7 @@ fn row(pair: &KeyValue) -> Value {
     json!({"key": escape(&pair.key), "revision": pair.mod_revision, "lease": lease_id(pair)})
 }
 
+/// One revision of a key, with the beginning of its value.
 fn revision(pair: &KeyValue) -> Value {
     let shown_bytes = pair.value.len().min(SHOWN_BYTES_MAX);
     let (text, is_binary) = match as_text(&pair.value) {

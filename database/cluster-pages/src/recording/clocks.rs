@@ -1,4 +1,6 @@
-//! Puts the clocks of all parts on one time line.
+//! Puts the clocks of all parts on one time line. A *part* has the records of one call to a member,
+//! on a clock of its own. Its *offset* is the time of this process at which that clock started. All
+//! times are nanoseconds.
 //!
 //! # How it works
 //! No message arrives before it has left, so each message bounds the difference between two clocks.
@@ -14,12 +16,12 @@
 
 use super::gathered::Gathered;
 
-/// Stands for the lack of a bound.
+/// Stands for the lack of a bound. A few of these can be added without an overflow.
 const UNBOUNDED: i64 = i64::MAX / 4;
 /// The first slack that is tried, in nanoseconds.
 const SLACK_MIN: i64 = 1_000;
-/// An offset is at most this many nanoseconds below the latest possible one. So an event does not
-/// seem to precede the note about its cause.
+/// An offset is at most this many nanoseconds below the latest possible one. Notes have times of
+/// this process, so with an earlier offset an event could seem to precede the note about its cause.
 const EARLY_MAX: i64 = 200_000;
 
 pub struct Clocks {
@@ -39,6 +41,7 @@ pub struct Flight {
     pub arrived: i64,
 }
 
+/// Chooses the offsets, as the header describes.
 pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Clocks {
     // `bounds[a][b]` is the most by which the offset of b exceeds that of a. This process is last.
     let own = gathered.parts.len();
@@ -48,6 +51,7 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
         bounds[number][own] = -part.began_after;
     }
     for Flight { from, left, to, arrived } in flights {
+        // The bound follows from `offset[from] + left <= offset[to] + arrived`.
         bounds[to][from] = bounds[to][from].min(arrived - left);
     }
 
@@ -59,9 +63,12 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
         }
     };
 
+    // With any clock as the base, the distances from it are a solution, and so are the negated
+    // distances to it. `middle` is the mean of all these, which fixes only the differences.
     let sum =
         |clock: usize| (0..=own).map(|base| distances[base][clock] - distances[clock][base]).sum::<i64>();
     let middle: Vec<i64> = (0..own).map(|part| sum(part).div_euclid(2 * (own as i64 + 1))).collect();
+    // The latest possible offsets. All parts are shifted alike, as far as none passes its own.
     let latest = &distances[own];
     let shift = (0..own).map(|part| latest[part] - middle[part]).min().unwrap_or(0);
     // The maximum of two solutions satisfies the bounds too.
@@ -69,8 +76,10 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
         (0..own).map(|part| (middle[part] + shift).max(latest[part] - EARLY_MAX)).collect();
 
     let pairs = (0..own).flat_map(|one| (0..own).map(move |other| (one, other)));
+    // The most by which the true difference of two offsets can exceed the chosen one.
     let error =
         |(one, other): (usize, usize)| distances[one][other] - (offsets[other] - offsets[one]) + slack;
+    // Whether each of two parts has received a message from the other.
     let exchange = |(one, other): &(usize, usize)| bounds[*one][*other].max(bounds[*other][*one]) < UNBOUNDED;
     Clocks {
         error: pairs.clone().map(error).max().unwrap_or(0),
@@ -79,7 +88,8 @@ pub fn align(gathered: &Gathered, flights: impl Iterator<Item = Flight>) -> Cloc
     }
 }
 
-/// `None` if the bounds contradict each other in spite of the slack.
+/// The tightest bound for each pair of clocks, after `slack` is added to every bound. `None` if the
+/// bounds still contradict each other, which shows as a cycle of negative length.
 fn shortest_paths(bounds: &[Vec<i64>], slack: i64) -> Option<Vec<Vec<i64>>> {
     let clocks = bounds.len();
     let loosened =

@@ -1,15 +1,20 @@
 //! Everything that is known about a recording so far.
 //!
-//! Times are nanoseconds. Those of records are on the clock of their part; all others are on the
-//! clock of this process, since the recording began.
+//! This process makes one streaming call to each member for its records, and another one if that
+//! call breaks off. The records of one call are a *part*.
+//!
+//! Times are nanoseconds. Those of records are on the clock of their part, which starts at 0; all
+//! others are on the clock of this process, since the recording began.
 
 use synod_api::inspect::record_response::End;
 use synod_api::inspect::{Record, RecordResponse};
 use synod_web::Error;
 
-/// News for a recording. A member is given by its position.
+/// News for a recording. A member is given by its position in [`Gathered::members`]. `Finish` ends
+/// the recording early.
 pub enum Report {
-    /// The first response of a call says when that call was made.
+    /// A response of a member. Only for the first response of a call, `asked` is the time at which
+    /// that call was made.
     Records {
         member: usize,
         asked: Option<i64>,
@@ -19,18 +24,21 @@ pub enum Report {
     Lost {
         member: usize,
     },
+    /// The member's call has failed before its first response.
     Refused {
         member: usize,
         error: Error,
     },
+    /// A sentence for the reader of the run.
     Note(String),
     Finish,
 }
 
 pub struct Gathered {
     pub members: Vec<Member>,
-    /// In the order of their beginnings.
+    /// The parts of all members, in the order of their first responses.
     pub parts: Vec<Part>,
+    /// The sentences for the reader, each with its time.
     pub notes: Vec<(i64, String)>,
     /// Nothing more will be added.
     pub is_final: bool,
@@ -39,7 +47,7 @@ pub struct Gathered {
 pub struct Member {
     pub id: u64,
     pub name: String,
-    /// Why it did not record, the last time that it was asked in vain.
+    /// The error of its last call that failed before any response.
     pub refusal: Option<Error>,
 }
 
@@ -50,14 +58,17 @@ pub struct Part {
     pub began_after: i64,
     pub began_by: i64,
     pub records: Vec<Record>,
-    /// It has all records up to this time of its clock.
+    /// The part has all records up to this time of its own clock.
     pub known_until: i64,
+    /// `None` while the call goes on.
     pub end: Option<PartEnd>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PartEnd {
+    /// The requested time is over.
     Time,
+    /// The limit of records or bytes is reached.
     Full,
     /// The call broke off at this time.
     Lost(i64),
@@ -85,6 +96,7 @@ impl Gathered {
                 }
                 let Some(part) = self.parts.iter_mut().rfind(|part| part.member == member) else { return };
                 part.known_until = nanos(response.time);
+                // The response has left before it arrived, which bounds the start of the clock.
                 part.began_by = part.began_by.min(time - part.known_until);
                 part.end = match response.end() {
                     End::None => None,
@@ -110,15 +122,19 @@ impl Gathered {
             .all(|member| self.members[member].refusal.is_some() || self.parts_of(member).count() > 0)
     }
 
-    /// Whether further records would change nothing. The trace ends where the first part does.
+    /// Whether further records would change nothing. The trace ends at the earliest regular end of
+    /// a part, so it is complete once all other parts have ended or reached that time.
     pub fn is_complete(&self) -> bool {
         let has_ended = |part: &&Part| matches!(part.end, Some(PartEnd::Time | PartEnd::Full));
+        // The clocks are not aligned yet. So this takes the latest possible time for the end, and
+        // the earliest possible one for the progress of each part.
         let end = self.parts.iter().filter(has_ended).map(|part| part.began_by + part.known_until).min();
         let reaches = |part: &Part, end| part.end.is_some() || part.began_after + part.known_until >= end;
         self.is_final || end.is_some_and(|end| self.parts.iter().all(|part| reaches(part, end)))
     }
 
-    /// The error for a recording without any part. A refusal says more than a silence.
+    /// The error for a recording without any part. The lowest HTTP status is chosen, because a
+    /// refusal says more than the 503 of a member that does not answer.
     pub fn refusal(self) -> Error {
         let refusals = self.members.into_iter().filter_map(|member| member.refusal);
         refusals.min_by_key(|error| error.status).unwrap_or_else(|| Error::new(503, "no member answers"))

@@ -1,4 +1,9 @@
 //! The events of each member in their order, on the common time line, and the fates of messages.
+//!
+//! The list of one member's events is its *lane*. It is made of the member's *parts*, each of which
+//! has the records of one call. `trace.rs` merges the lanes. Members and parts are given by their
+//! positions in [`Gathered`], peers by their ids, and requests by their positions in the list that
+//! [`Aligned::lane`] fills. Times are nanoseconds.
 
 use std::collections::HashMap;
 
@@ -10,7 +15,8 @@ use super::clocks::{self, Clocks};
 use super::gathered::{Gathered, PartEnd, nanos};
 use super::messages::{Message, Messages};
 
-/// A part that is this many nanoseconds behind another is silent, and holds the trace back no more.
+/// An open part that is more than this many nanoseconds behind the newest one is *silent*, and the
+/// trace does not wait for it.
 const SILENT_AFTER: i64 = 1_000_000_000;
 
 /// The records with all that follows from them. Its times are on the clock of this process.
@@ -36,22 +42,24 @@ pub enum Entry<'a> {
     },
     /// A request that shares its step with others, or needs none.
     Request(usize),
-    /// An answer reaches its client. `is_sent` if a step has sent it.
+    /// An answer reaches its client. `is_sent` says whether a step lists it among its `answers`.
     Answer {
         request: usize,
         is_sent: bool,
     },
     Crash,
     Restart,
-    /// The records end, and the member runs on.
+    /// The call for the records has broken off, but the member has not crashed.
     BreaksOff,
 }
 
 /// A client's request.
 pub struct Request<'a> {
     pub member: usize,
+    /// When it arrived at the member.
     pub time: i64,
     pub call: &'a Call,
+    /// The answer with its time; `None` if it is not recorded up to the horizon.
     pub answer: Option<(i64, &'a Call)>,
 }
 
@@ -59,7 +67,9 @@ pub struct Request<'a> {
 pub enum Fate {
     /// It arrived while its receiver did not record.
     Delivered,
+    /// It was lost, for this reason of the trace format.
     Dropped(&'static str),
+    /// It was still on its way at the horizon, or its fate is unknown.
     InFlight,
 }
 
@@ -73,6 +83,7 @@ impl<'a> Aligned<'a> {
 
         let ends = parts.clone().map(|part| aligned.crashes[part].unwrap_or(aligned.known_until(part)));
         let newest = ends.max().unwrap_or(0);
+        // The parts that limit the horizon: those that are neither silent nor lost.
         let limits = parts.filter(|part| match gathered.parts[*part].end {
             None => aligned.known_until(*part) >= newest - SILENT_AFTER,
             Some(end) => !matches!(end, PartEnd::Lost(_)),
@@ -81,12 +92,13 @@ impl<'a> Aligned<'a> {
         aligned
     }
 
+    /// The time up to which a part has all its records.
     pub fn known_until(&self, part: usize) -> i64 {
         self.clocks.offsets[part] + self.gathered.parts[part].known_until
     }
 
-    /// The first time from `from` on at which a part that `sees` accepts has its link to `peer` go
-    /// up or down.
+    /// The first time from `from` on at which a link to `peer` went up, or down if `is_up` is
+    /// false. Only the records of the parts that `sees` accepts are searched.
     fn link_change(&self, peer: u64, is_up: bool, from: i64, sees: impl Fn(usize) -> bool) -> Option<i64> {
         let changes = self.messages.link_changes.iter();
         changes
@@ -96,19 +108,23 @@ impl<'a> Aligned<'a> {
             .min()
     }
 
-    /// A call also breaks off when only its connection fails. So a member counts as down if its
-    /// peers have lost it too, or if no peer can tell.
+    /// The time at which the member of a part went down, if the part has ended with a crash.
+    ///
+    /// A call also breaks off when only its connection fails. So a member counts as down if a peer
+    /// has lost its link to it too, or if no peer was recording, so that none can tell.
     fn find_crash(&self, number: usize) -> Option<i64> {
         let parts = &self.gathered.parts;
         let last = self.known_until(number);
         let Some(PartEnd::Lost(lost)) = parts[number].end else { return None };
         let peer = self.gathered.members[parts[number].member].id;
         let noticed = self.link_change(peer, false, last - self.clocks.error, |_| true);
+        // A link that fails after the member's next part has begun says nothing about this part.
         let next = (number + 1..parts.len()).find(|next| parts[*next].member == parts[number].member);
         let noticed = noticed.filter(|time| next.is_none_or(|next| *time < self.clocks.offsets[next]));
         let is_witness =
             |other: usize| parts[other].member != parts[number].member && self.covers(other, lost);
         match noticed {
+            // The crash is put after the last record, and if possible before anybody noticed it.
             Some(noticed) => Some(lost.min(noticed - 1).max(last)),
             None if (0..parts.len()).any(is_witness) => None,
             None => Some(lost.max(last)),
@@ -142,10 +158,13 @@ impl<'a> Aligned<'a> {
         lane
     }
 
+    /// Appends the events of a part up to the horizon to `lane`, and its requests to `requests`.
     fn add_records(&self, part: usize, lane: &mut Vec<(i64, Entry<'a>)>, requests: &mut Vec<Request<'a>>) {
         let member = self.gathered.parts[part].member;
+        // The positions of the requests without an answer, by the ids of their calls.
         let mut open = HashMap::new();
-        // The step that has applied entries, as long as only answers have followed it.
+        // The position in the lane of a step that took a result of the replica (the input `done`),
+        // as long as only answers have followed it. These answers are drawn as its effects.
         let mut applied = None;
         for record in &self.gathered.parts[part].records {
             let time = self.clocks.offsets[part] + nanos(record.time);
@@ -196,6 +215,7 @@ impl<'a> Aligned<'a> {
     /// The fate of a message whose arrival is not in the trace, and the time of that fate.
     pub fn fate(&self, message: &Message<'_>) -> (i64, Fate) {
         let sender_crash = self.crashes[message.part].filter(|crash| *crash <= self.horizon);
+        // A message without a departure is still held by its sender, or was lost in its crash.
         let (Some(left), Some((_, outcome))) = (self.left(message), message.departure) else {
             return sender_crash
                 .map_or((self.horizon, Fate::InFlight), |crash| (crash, Fate::Dropped("never left")));
@@ -203,19 +223,25 @@ impl<'a> Aligned<'a> {
 
         let receiver = self.gathered.position(message.send.peer);
         let parts = receiver.into_iter().flat_map(|member| self.gathered.parts_of(member));
+        // The receiver's last part that had begun when the message left.
         let part = parts.map(|(part, _)| part).filter(|part| self.clocks.offsets[*part] <= left).last();
         let receiver_crash = part.and_then(|part| self.crashes[part]);
         let link_down = || self.link_change(message.send.peer, false, left, |part| part == message.part);
         match outcome {
+            // It leaves or arrives only after the end of the trace.
             _ if left > self.horizon || message.arrival.is_some() => (self.horizon, Fate::InFlight),
             Outcome::LinkDown => (left, Fate::Dropped("link down")),
             Outcome::Overflow | Outcome::Replaced => (left, Fate::Dropped("overflow")),
+            // A later frame of its connection was received.
             Outcome::Sent if self.messages.has_arrived(message) => (left, Fate::Delivered),
+            // `ended` is the time at which the sender lost the link, or else crashed.
             Outcome::Sent => match (receiver_crash, link_down().or(sender_crash)) {
                 (Some(crash), Some(ended)) if crash <= ended => {
                     (crash.max(left), Fate::Dropped("receiver down"))
                 }
+                // The receiver did not record, so the fate is unknown.
                 _ if !part.is_some_and(|part| self.covers(part, left)) => (left, Fate::InFlight),
+                // The receiver has recorded up to the end of the link, and got no such message.
                 (_, Some(ended)) if part.is_some_and(|part| ended <= self.known_until(part)) => {
                     (ended, Fate::Dropped("link down"))
                 }
@@ -232,6 +258,8 @@ impl<'a> Aligned<'a> {
 
 /// Whether the input of a step is the command for a client's call.
 fn is_command_of(input: &Item, call: &Call) -> bool {
+    // A command that changes nothing is marked as routine. After a range request, such a command is
+    // taken for its read, whatever its text.
     let is_its_read = input.routine && call.kind == "range";
     input.kind == "command" && (input.text == call.text || is_its_read)
 }

@@ -1,4 +1,7 @@
 //! Matches each send with its receive, by the frame that both ends have recorded.
+//!
+//! A frame is identified by its connection and its number on it. A *part* has the records of one
+//! call to a member, and is given by its position in [`Gathered`]. Times are nanoseconds.
 
 use std::collections::HashMap;
 
@@ -11,10 +14,14 @@ use super::gathered::{Gathered, nanos};
 
 /// A message whose sending was recorded. Times are on the clock of their part.
 pub struct Message<'a> {
+    /// The part that sent it.
     pub part: usize,
+    /// The effect of the step that sent it.
     pub send: &'a Item,
-    /// `None` while the message is held back.
+    /// When it was handed to the network or given up, and which of these. `None` while its sender
+    /// holds it back.
     pub departure: Option<(i64, Outcome)>,
+    /// The frame in which it left, if it did.
     frame: Option<Frame>,
     /// The part that received it, and when.
     pub arrival: Option<(usize, i64)>,
@@ -36,13 +43,14 @@ pub struct Messages<'a> {
     by_id: HashMap<(usize, u64), usize>,
     /// Positions in `all` of the messages that have left in a frame.
     by_frame: HashMap<Frame, usize>,
-    /// The highest number that was received on each connection.
+    /// The highest number of a frame that was received, by the id of its connection.
     received_up_to: HashMap<u64, u64>,
 }
 
 impl<'a> Messages<'a> {
     pub fn of(gathered: &'a Gathered) -> Messages<'a> {
         let mut messages = Messages::default();
+        // The frame, the part and the time of each receive.
         let mut receives = Vec::new();
         for (part, records) in gathered.parts.iter().map(|part| &part.records).enumerate() {
             for record in records {
@@ -107,6 +115,7 @@ impl<'a> Messages<'a> {
         self.received_up_to.get(&frame.connection).is_some_and(|last| *last >= frame.number)
     }
 
+    /// The messages with a recorded departure and arrival, from which the clocks are aligned.
     pub fn flights(&self) -> impl Iterator<Item = Flight> {
         self.all.iter().filter_map(|message| {
             let (left, _) = message.departure?;

@@ -1,8 +1,10 @@
-//! Records all members of a cluster, and publishes their steps as one run.
+//! Records all members of a cluster, and publishes their steps as one *run*: a trace that the web
+//! pages draw like that of a simulation. The Cluster page starts recordings.
 //!
 //! A task for each member reads its records ([`reader`]) into [`gathered`]. From these, pure code
 //! makes a trace: it matches sends with receives ([`messages`]), aligns the members' clocks
-//! ([`clocks`]), lists the events of each member ([`lanes`]), and merges the lists ([`trace`]).
+//! ([`clocks`]), lists the events of each member ([`lanes`]), and merges the lists ([`trace`]). The
+//! whole trace is made again for each publication.
 
 mod clocks;
 mod gathered;
@@ -28,7 +30,7 @@ use self::reader::Reader;
 
 /// The longest recording.
 pub const LENGTH_MAX: Duration = Duration::from_secs(30);
-/// The records of all members together.
+/// The most records of all members together.
 const RECORDS_MAX: usize = 200_000;
 /// How long the start waits for members that do not answer. They may join later.
 const START_PATIENCE: Duration = Duration::from_secs(1);
@@ -87,7 +89,7 @@ impl Recording {
         &self.id
     }
 
-    /// Adds a sentence to the story, at the present time.
+    /// Adds a sentence for the reader to the run, at the present time.
     pub fn note(&self, text: impl Into<String>) {
         self.reports.send(Report::Note(text.into()));
     }
@@ -129,6 +131,7 @@ pub async fn start(runs: Arc<Runs>, targets: Vec<Target>, options: Options) -> R
         return Err(gathered.refusal());
     }
 
+    // 48 random bits.
     let id = format!("{:012x}", synod_transport::random() >> 16);
     let publisher = Publisher { runs, id: id.clone() };
     let gathered = publisher.publish(gathered).await?;
@@ -141,6 +144,7 @@ pub async fn start(runs: Arc<Runs>, targets: Vec<Target>, options: Options) -> R
     Ok(Recording { id, reports })
 }
 
+/// Makes the trace, and stores it among the site's runs under the recording's id.
 #[derive(Clone)]
 struct Publisher {
     runs: Arc<Runs>,
@@ -156,6 +160,7 @@ impl Publisher {
         readers: JoinSet<()>,
         deadline: Instant,
     ) -> Result<(), Error> {
+        // The time of the next publication.
         let mut due = Instant::now() + PUBLISH_EVERY;
         while !gathered.is_complete() {
             match timeout_at(due.min(deadline).into(), received.recv()).await {
@@ -174,6 +179,7 @@ impl Publisher {
         self.publish(gathered).await.map(drop)
     }
 
+    /// Publishes the present trace. The work moves `gathered` to another thread, so it is returned.
     async fn publish(&self, gathered: Gathered) -> Result<Gathered, Error> {
         let Publisher { runs, id } = self.clone();
         blocking(move || {

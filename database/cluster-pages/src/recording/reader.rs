@@ -1,4 +1,5 @@
-//! Reads the records of one member, and asks it again when it has stopped.
+//! Reads the records of one member, and calls it again when the call breaks off, as in a restart.
+//! Each call that gets a response becomes one *part* of the recording.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use super::{Options, Reports, Target};
 use crate::errors::of_status;
 
 const RETRY_EVERY: Duration = Duration::from_millis(50);
-/// A member needs a moment to notice that the reader of the last recording has gone.
+/// For this long after the start, a member that refuses because it is still recording is asked
+/// again. It needs a moment to notice that the reader of the last recording has gone.
 const BUSY_PATIENCE: Duration = Duration::from_millis(700);
 /// How often a member's recording may break off before it is given up.
 const PARTS_MAX: usize = 5;
@@ -24,11 +26,13 @@ pub struct Reader {
     pub member: usize,
     pub target: Target,
     pub options: Options,
+    /// The rest of this member's share of the recording's records.
     pub records_left: usize,
     pub reports: Reports,
 }
 
 impl Reader {
+    /// Reports the member's records until the recording ends, or the member is given up.
     pub async fn run(mut self) {
         let member = self.member;
         let mut parts = 0;
@@ -40,6 +44,7 @@ impl Reader {
                 parts += 1;
                 self.reports.send(Report::Lost { member });
             } else if status.code() != Code::AlreadyExists || self.reports.began.elapsed() >= BUSY_PATIENCE {
+                // A member that is out of reach may come back, but any other refusal is final.
                 let may_return = client::is_lost_connection(&status);
                 self.reports.send(Report::Refused { member, error: refusal(status) });
                 if !may_return {
@@ -50,10 +55,12 @@ impl Reader {
         }
     }
 
-    /// Reads one call to the end of the recording.
+    /// Makes one call, and reads it to the end of the recording. It sets `has_begun` at the first
+    /// response, so that the caller can tell a refusal from a call that has broken off.
     async fn read(&mut self, has_begun: &mut bool) -> Result<(), Status> {
         let asked = self.reports.now();
         let rest = self.options.length.saturating_sub(self.reports.began.elapsed());
+        // The time is rounded up, because 0 would stand for the member's own limit.
         let request = RecordRequest {
             milliseconds: rest.as_millis() as u32 + 1,
             records: self.records_left as u32,

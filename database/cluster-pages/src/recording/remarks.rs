@@ -1,4 +1,8 @@
 //! The sentences of a recording: its title, remarks on its limits, and notes on requests.
+//!
+//! A *remark* is about the whole run, and a *note* belongs to one time. A *part* has the records of
+//! one call to a member, and the *horizon* is the end of the trace. Times are nanoseconds since the
+//! recording began.
 
 use std::cmp::Reverse;
 
@@ -7,8 +11,9 @@ use synod_api::inspect::departure::Outcome;
 use super::gathered::PartEnd;
 use super::lanes::{Aligned, Request};
 
-/// Up to this many requests each get a note. Of more, only the slowest do.
+/// If there are at most this many requests, each gets a note.
 const NOTED_REQUESTS_MAX: usize = 20;
+/// Otherwise only this many of the slowest do.
 const SLOWEST_NOTED: usize = 3;
 /// A member that begins to record this many nanoseconds after the start is late.
 const LATE_AFTER: i64 = 1_000_000_000;
@@ -20,6 +25,7 @@ pub fn title(aligned: &Aligned<'_>) -> String {
     }
 }
 
+/// The sentences that say what the trace lacks, and how exact its times are.
 pub fn remarks(aligned: &Aligned<'_>) -> Vec<String> {
     let gathered = aligned.gathered;
     let mut remarks = Vec::new();
@@ -68,7 +74,8 @@ pub fn remarks(aligned: &Aligned<'_>) -> Vec<String> {
     remarks
 }
 
-/// The caller's notes and those on requests, in the order of their times.
+/// The notes that were added to the recording and those on answered requests, each with its time,
+/// in the order of these times.
 pub fn notes(aligned: &Aligned<'_>, requests: &[Request<'_>]) -> Vec<(i64, String)> {
     let mut answered: Vec<_> =
         requests.iter().filter_map(|request| Some((request, request.answer?))).collect();

@@ -1,8 +1,12 @@
-//! Merges the events of all members into one trace (`docs/build/trace.md`).
+//! Merges the events of all members into one trace. `docs/build/trace.md` describes the lines, and
+//! the short names of their fields.
 //!
-//! Events are written in the order of their times, but a receive always waits for its send. So the
-//! order is causal even where the clocks are wrong. Members are numbered from 1, and all clients
-//! share the next number. Their own clocks are unknown, so their messages seem to take no time.
+//! The events of a member are its *lane*. They are written in the order of their times, but a
+//! receive always waits for its send. So the order is causal even where the clocks are wrong. Each
+//! step gets a time at least one nanosecond after the one before it.
+//!
+//! The nodes of the trace are the members, numbered from 1, and one more node for all clients. The
+//! clients' own clocks are unknown, so their messages seem to take no time.
 
 use std::fmt::{self, Display, Write as _};
 
@@ -26,6 +30,7 @@ const ROLES: [(&str, &str); 6] = [
     ("o", "observer"),
 ];
 
+/// The text of the trace for all that is recorded so far.
 pub fn write(gathered: &Gathered) -> String {
     let aligned = Aligned::of(gathered);
     let mut requests = Vec::new();
@@ -49,7 +54,8 @@ pub fn write(gathered: &Gathered) -> String {
     writer.header();
     loop {
         let heads = members.clone().filter_map(|member| Some((member, lanes[member].first()?)));
-        // A receive goes first only if every lane waits, because its send is beyond the horizon.
+        // The earliest event that does not wait is next. A receive goes before its send only if
+        // every lane waits, which happens when that send is beyond the end of the trace.
         let next = heads.min_by_key(|(_, (time, entry))| (writer.waits(entry), *time));
         let until = next.map_or(i64::MAX, |(_, (time, _))| *time);
         while let Some((time, note)) = notes.next_if(|(time, _)| *time < until) {
@@ -66,34 +72,42 @@ struct Writer<'a> {
     aligned: &'a Aligned<'a>,
     requests: &'a [Request<'a>],
     out: String,
+    /// The number of steps that are written.
     steps: usize,
-    /// The time of the last line.
+    /// The time of the last step or event of the world; -1 before the first.
     time: i64,
-    /// The state of each member, as far as it is written.
+    /// The state of each member after its last written step; `None` before its first step, and
+    /// after a restart.
     states: Vec<Option<&'a State>>,
     /// The written sends, by the position of their messages.
     sent: Vec<Option<Sent>>,
     /// The written sends of answers, by the position of their requests.
     answers: Vec<Option<Sent>>,
+    /// The id in the trace for the next send.
     next_message: usize,
-    /// Whether a request of a client may be a read.
+    /// Whether any recorded request of a client may be a read.
     has_reads: bool,
 }
 
+/// A send that is written.
 #[derive(Clone, Copy)]
 struct Sent {
+    /// The id of its message in the trace.
     id: usize,
     time: i64,
+    /// Whether a step of a member has received it. [`Writer::finish`] writes the fates of the other
+    /// messages between members.
     has_fate: bool,
 }
 
-/// The parts of a step's line, as JSON.
+/// The parts of a step's line, as JSON. The input and each effect are fields without their braces.
 #[derive(Default)]
 struct Line {
     input: String,
     effects: Vec<String>,
     /// Fields for the role and the changes of the state, each after a comma.
     state: String,
+    /// How much the step matters to a reader: `role`, `command`, `plain` or `routine`.
     weight: &'static str,
 }
 
@@ -108,17 +122,20 @@ impl<'a> Writer<'a> {
             "names": (1..).zip(names).map(|(id, name)| (format!("{id}"), json!(name))).collect::<Map<_, _>>(),
             "roles": ROLES.iter().map(|(mark, name)| ((*mark).to_owned(), json!(name))).collect::<Map<_, _>>(),
         });
-        // The field that identifies a line comes first.
+        // The field that identifies a line must come first, so the other fields are spliced in
+        // behind it, without their braces.
         let header = header.to_string();
         let declared = picture_fields(Raft::PICTURES, Raft::SENTENCES);
         self.line(format_args!("{{\"synod_trace\":1,{}{declared}}}", &header[1..header.len() - 1]));
     }
 
+    /// Whether an event receives a message whose send is recorded, but not written yet.
     fn waits(&self, entry: &Entry<'_>) -> bool {
         let Entry::Step { step: Step { input: Some(input), .. }, .. } = entry else { return false };
         self.aligned.messages.received(input).is_some_and(|message| self.sent[message].is_none())
     }
 
+    /// Writes the lines for one event of a lane.
     fn entry(&mut self, member: usize, time: i64, entry: &Entry<'a>) {
         let node = member + 1;
         match entry {
@@ -146,6 +163,8 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Writes a recorded step, and the delivery of the message that caused it. A client's `request`
+    /// takes the place of its input, and the `answers` to requests are added to its effects.
     fn member_step(
         &mut self,
         part: usize,
@@ -158,6 +177,7 @@ impl<'a> Writer<'a> {
         let member = self.aligned.gathered.parts[part].member;
         let message = step.input.as_ref().and_then(|input| aligned.messages.received(input));
         let left = message.and_then(|message| aligned.left(&aligned.messages.all[message]));
+        // The send of the message or the request that this step receives, if that is in the trace.
         let mut cause = None;
         if let Some(message) = message
             && let Some(sent) = &mut self.sent[message]
@@ -197,7 +217,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A text in which the names of members stand for their ids.
+    /// Replaces the members' ids in a text, which are written as `n` and a number, by their names.
     fn with_names(&self, text: &str) -> String {
         // A short id could be part of a key or a value.
         const LONG_ID: u64 = 1 << 32;
@@ -205,11 +225,14 @@ impl<'a> Writer<'a> {
         members.fold(text.to_owned(), |text, member| text.replace(&format!("n{}", member.id), &member.name))
     }
 
-    /// Members also confirm reads for themselves, as they do after each election.
+    /// Whether an input or an effect only keeps the cluster running. The messages that confirm
+    /// reads count as such if no client has read: members also confirm reads for themselves, as
+    /// they do after each election.
     fn is_routine(&self, item: &Item) -> bool {
         item.routine || !self.has_reads && item.message_kind.starts_with("read ")
     }
 
+    /// The fields of a step's input. `cause` is the send of a received message, if it is written.
     fn input(&self, input: &Item, cause: Option<Sent>) -> String {
         let named = self.with_names(&input.text);
         let kind = quoted(&input.kind);
@@ -224,6 +247,7 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// The fields of an effect. `None` for a message that a later one replaced before it left.
     fn effect(&mut self, part: usize, time: i64, effect: &Item) -> Option<String> {
         let named = self.with_names(&effect.text);
         let kind = quoted(&effect.kind);
@@ -237,6 +261,7 @@ impl<'a> Writer<'a> {
                 }
                 let (sent, mut line) = self.send(time, self.node(effect.peer), &effect.message_kind, &named);
                 self.sent[position] = Some(sent);
+                // For a send, the number is the ticket of the write that holds it, or 0.
                 if number > 0 {
                     line += &format!(r#","after":{number}"#);
                 }
@@ -251,6 +276,7 @@ impl<'a> Writer<'a> {
         })
     }
 
+    /// Gives a message to the node `to` its id, and returns it with the fields of its effect.
     fn send(&mut self, time: i64, to: usize, kind: &str, text: &str) -> (Sent, String) {
         let id = self.next_message;
         self.next_message += 1;
@@ -289,7 +315,8 @@ impl<'a> Writer<'a> {
         ]
     }
 
-    /// Writes the client's step of a request. Returns the input of the member's step.
+    /// Writes the client's step of a request. Returns the input of the member's step, and the
+    /// client's send.
     fn request(&mut self, position: usize) -> (String, Sent) {
         let Request { member, time, call, .. } = self.requests[position];
         let time = time.max(self.time + 1);
@@ -301,6 +328,7 @@ impl<'a> Writer<'a> {
         (format!(r#""k":"receive","from":{clients},"m":{},"b":{text}"#, sent.id), sent)
     }
 
+    /// The fields of the effect that sends the answer to the request at this position.
     fn send_answer(&mut self, position: usize, time: i64) -> String {
         let text = self.requests[position].answer.map_or("", |(_, answer)| &answer.text);
         let (sent, effect) = self.send(time, self.clients(), "answer", text);
@@ -308,6 +336,8 @@ impl<'a> Writer<'a> {
         effect
     }
 
+    /// Writes the client's step that receives an answer, or gives up its request. Unless a step has
+    /// sent the answer (`is_sent`), a step of the member is made up for that.
     fn answer(&mut self, position: usize, is_sent: bool) {
         let Request { member, call, answer: Some((time, answer)), .. } = self.requests[position] else {
             return;
@@ -350,6 +380,8 @@ impl<'a> Writer<'a> {
         self.fate(sent, self.time, left, format_args!(r#""delivered","e":{step}"#));
     }
 
+    /// Writes the fate of a message. The time at which it `left` is moved between its send and its
+    /// fate, if it is not there.
     fn fate(&mut self, sent: Sent, time: i64, left: Option<i64>, fate: fmt::Arguments<'_>) {
         let id = sent.id;
         let time = time.max(sent.time);
@@ -357,6 +389,7 @@ impl<'a> Writer<'a> {
         self.line(format_args!(r#"{{"m":{id},"t":{time},"fate":{fate},"left":{left}}}"#));
     }
 
+    /// Writes an event that is no step: a crash, a start or a note.
     fn world(&mut self, time: i64, kind: &str, node: Option<usize>, what: &str) {
         self.time = time.max(self.time).max(0);
         let time = self.time;
@@ -364,6 +397,8 @@ impl<'a> Writer<'a> {
         self.line(format_args!(r#"{{"w":"{kind}","t":{time}{node},"what":{}}}"#, quoted(what)));
     }
 
+    /// Writes the fates of the messages that no step has received, the remarks, and the last line
+    /// if the recording is over.
     fn finish(mut self) -> String {
         let aligned = self.aligned;
         for (message, sent) in aligned.messages.all.iter().zip(std::mem::take(&mut self.sent)) {
@@ -392,11 +427,13 @@ impl<'a> Writer<'a> {
         writeln!(self.out, "{line}").expect("a string takes all");
     }
 
+    /// The number of the node that stands for all clients.
     fn clients(&self) -> usize {
         self.states.len() + 1
     }
 
-    /// The number of a member. Members that were added during the recording share one.
+    /// The number of the member with this id. Members that were added during the recording share
+    /// one.
     fn node(&self, id: u64) -> usize {
         self.aligned.gathered.position(id).map_or(self.clients() + 1, |position| position + 1)
     }
