@@ -39,7 +39,7 @@ impl RangeArguments {
     }
 }
 
-/// The reverse of `escape_ascii`.
+/// The reverse of the standard library's `escape_ascii`.
 fn unescape(text: &OsStr) -> Result<OsString, Failure> {
     let mut rest = text.as_bytes().iter().copied();
     let mut bytes = Vec::new();
@@ -57,7 +57,8 @@ fn unescape(text: &OsStr) -> Result<OsString, Failure> {
     Ok(OsString::from_vec(bytes))
 }
 
-/// Takes what follows a backslash.
+/// Takes what follows a backslash, and returns the byte that it stands for; `None` if it is no
+/// escape.
 fn take_escape(rest: &mut impl Iterator<Item = u8>) -> Option<u8> {
     match rest.next()? {
         b'x' => {
@@ -106,6 +107,7 @@ impl KeyRange {
         Ok(match range_end {
             Some(end) => Self { start, end: Bytes::copy_from_slice(end.as_bytes()) },
             None if prefix && !key.is_empty() => Self { end: prefix_end(key.as_bytes()), start },
+            // All keys. `OPEN` is a zero byte: the smallest key as a start, no bound as an end.
             None if (prefix || from_key) && key.is_empty() => {
                 Self { start: Bytes::from_static(OPEN), end: Bytes::from_static(OPEN) }
             }

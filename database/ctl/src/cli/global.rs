@@ -14,8 +14,8 @@ use super::program::Program;
 use crate::format::{Columns, Format, Style};
 
 const ENDPOINT: &str = "127.0.0.1:2379";
-/// etcd's servers disconnect clients that ping more often. Go's clients raise shorter times to it
-/// too.
+/// The shortest interval between pings. etcd's servers disconnect clients that ping more often, and
+/// Go's clients raise shorter intervals to this one too.
 const KEEPALIVE_TIME_MIN: Duration = Duration::from_secs(10);
 /// The default of gRPC, which Go's clients take for a timeout of zero.
 const KEEPALIVE_TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
@@ -40,11 +40,13 @@ const LOCAL_COMMANDS: [(&str, bool); 13] = [
 /// Hides the global flags that have no effect on the command `name`, such as `lab run`, from its
 /// help. They are still accepted.
 pub fn hide_unused(command: clap::Command, name: &str) -> clap::Command {
-    // The subcommands of `check` test a running cluster.
+    // Whether `name` is the command `local`, or one of its subcommands. The subcommands of `check`
+    // are an exception, because they test a running cluster.
     let is_named =
         |local: &str| name == local || (local != "check" && name.starts_with(&format!("{local} ")));
     let local = LOCAL_COMMANDS.iter().find(|(local, _)| is_named(local));
     let is_proxy = is_named("gateway") || is_named("grpc-proxy");
+    // A proxy connects to a cluster, but has no use for the output flags.
     let has_output = local.map_or(!is_proxy, |(_, has_output)| *has_output);
     command.mut_args(|argument| {
         let is_used =
@@ -151,7 +153,8 @@ impl GlobalOptions {
     pub fn client_options(&self, program: Program) -> Result<client::Options, Failure> {
         let user = self.user()?;
         let is_etcdctl = program.is_etcds_tool();
-        // etcdctl connects in the background, unless it has to log in first.
+        // etcdctl connects in the background, so that only the command's timeout applies, unless it
+        // has to log in first.
         let has_dial_timeout = !self.dial_timeout.is_zero() && (user.is_some() || !is_etcdctl);
         let command_timeout = self.command_timeout.unwrap_or(client::COMMAND_TIMEOUT);
         Ok(client::Options {
@@ -176,8 +179,10 @@ impl GlobalOptions {
         })
     }
 
+    /// The login that `--kerberos`, `--auth-jwt-token` or `--user` asks for; `None` without them.
     fn user(&self) -> Result<Option<client::User>, Failure> {
-        // The variable is a switch too.
+        // The value of `--kerberos` is a principal, or a word such as `true` or `false`, so that
+        // its variable can be used as a switch.
         if let Some(service) = self.kerberos.as_deref()
             && !service.is_empty()
             && parse_bool(service) != Some(false)

@@ -3,6 +3,9 @@
 //! In cobra a flag may stand before its command, a switch may have a value (`--prefix=false`), a
 //! value may begin with `-`, the last of a repeated flag wins, and a command may be abbreviated.
 //! Words that are no known flag keep their order, so that clap reports the errors.
+//!
+//! A [`Line`] sorts the words into commands, flags and the rest. It then writes them in that order,
+//! with each flag as one word: `--name` or `--name=value`.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -12,7 +15,7 @@ use synod_cli_support::go_syntax::parse_bool;
 
 /// The word after which nothing is a flag.
 const END_OF_FLAGS: &str = "--";
-/// The command whose arguments are etcd's.
+/// The command that takes the flags of etcd's server, which are not rewritten.
 pub const SERVE: &str = "serve";
 /// The command that prints the help of another.
 pub const HELP: &str = "help";
@@ -23,7 +26,8 @@ const HELP_FLAG: &str = "--help";
 pub struct Rules<'r> {
     /// Whether a command of the first level may be abbreviated.
     pub is_abbreviable: &'r dyn Fn(&str) -> bool,
-    /// Whether flags are also found among the words of a command that `lock` runs.
+    /// Whether flags are also found among the words of a command that `lock` runs, as in etcd's
+    /// tools. It also lets an abbreviated command win over an argument with the same spelling.
     pub finds_flags_everywhere: bool,
 }
 
@@ -34,7 +38,7 @@ const SCRIPT: Rules<'static> = Rules { is_abbreviable: &|_| true, finds_flags_ev
 pub struct Line<'c> {
     /// The program and the commands below it.
     path: Vec<&'c Command>,
-    /// The known flags with their values.
+    /// The known flags, each with its value if one was given.
     flags: Vec<(&'c Arg, Option<OsString>)>,
     /// All other words.
     rest: Vec<OsString>,
@@ -59,7 +63,7 @@ impl<'c> Line<'c> {
         self.path[1..].iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ")
     }
 
-    /// The word that stands where a command is expected.
+    /// If the line names no known command, the word that stands where one is expected.
     pub fn unknown_command(&self) -> Option<&OsStr> {
         if self.path.len() > 1 {
             return None;
@@ -75,6 +79,7 @@ impl<'c> Line<'c> {
     }
 
     /// Takes each global flag that is missing from its `ETCDCTL_` variable, unless that is empty.
+    /// `variable` looks up the environment.
     pub fn add_variables(&mut self, variable: impl Fn(&str) -> Option<OsString>) {
         let globals = self.path.iter().flat_map(|command| command.get_arguments());
         for argument in globals.filter(|argument| argument.is_global_set()) {
@@ -89,6 +94,7 @@ impl<'c> Line<'c> {
     /// Removes and returns the arguments that the command has no place for.
     pub fn take_surplus(&mut self) -> Vec<OsString> {
         let end = self.rest.iter().position(|word| word == END_OF_FLAGS);
+        // An unknown flag may have a value that looks like an argument, so clap gets all words.
         if self.rest[..end.unwrap_or(self.rest.len())].iter().any(|word| is_flag(word)) {
             return Vec::new();
         }
@@ -106,6 +112,7 @@ impl<'c> Line<'c> {
         commands.chain(flags).chain(self.rest).collect()
     }
 
+    /// The innermost command so far.
     fn command(&self) -> &'c Command {
         self.path[self.path.len() - 1]
     }
@@ -118,9 +125,10 @@ impl<'c> Line<'c> {
             && let Some(word) = words.next()
         {
             if is_flag(&word) {
+                // Whether the next word is this flag's value, and so cannot name a command.
                 let has_value = match self.flag(&word) {
                     Some((argument, value)) => value.is_none() && needs_value(argument),
-                    // It belongs to a command further on, so its kind is not known yet.
+                    // The flag may belong to a command further on, so its kind is not known yet.
                     None => {
                         let is_value = |next: &OsString| {
                             !is_flag(next) && self.command().find_subcommand(next).is_none()
@@ -135,6 +143,7 @@ impl<'c> Line<'c> {
                 continue;
             }
             match self.subcommand(&word, rules) {
+                // `help get` becomes `get --help`.
                 Some(command) if command.get_name() == HELP => others.push(HELP_FLAG.into()),
                 Some(command) => self.path.push(command),
                 None => {
@@ -157,7 +166,8 @@ impl<'c> Line<'c> {
         if let Some(command) = parent.find_subcommand(word) {
             return Some(command);
         }
-        // `synod check d` is about a file.
+        // If the parent takes arguments too, the word is one: `synod check d` is about a file, and
+        // is not short for `check datascale`.
         let may_be_argument = parent.get_positionals().next().is_some() && !rules.finds_flags_everywhere;
         if word.is_empty() || may_be_argument {
             return None;
@@ -174,15 +184,20 @@ impl<'c> Line<'c> {
         is_unique.then_some(first)
     }
 
+    /// Sorts the words that name no command into `flags` and `rest`.
     fn take_flags(&mut self, words: Vec<OsString>, rules: Rules<'_>) {
-        // The position of the command that `lock` runs.
+        // The position among the arguments of the program that `lock` runs; `None` for a command
+        // without such an argument. The words after that program's name are *foreign*.
         let foreign = self.command().get_positionals().position(|argument| {
             argument.is_trailing_var_arg_set() && !argument.is_allow_hyphen_values_set()
         });
+        // The number of positional arguments so far.
         let mut arguments = 0;
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
             let is_foreign = foreign.is_some_and(|index| arguments > index);
+            // cobra removes this `--`, where clap would pass it on to the program. Before all
+            // arguments, clap removes it too.
             if word == END_OF_FLAGS && is_foreign && rules.finds_flags_everywhere {
                 self.rest.insert(0, word);
                 break;
@@ -208,6 +223,7 @@ impl<'c> Line<'c> {
         self.rest.extend(words);
     }
 
+    /// Adds a flag. It replaces an earlier use of that flag, unless its values add up.
     fn set(&mut self, argument: &'c Arg, value: Option<OsString>) {
         if !matches!(argument.get_action(), ArgAction::Append | ArgAction::Count) {
             self.flags.retain(|(given, _)| *given != argument);
@@ -232,7 +248,8 @@ impl<'c> Line<'c> {
             }
             [b'-', letter, after @ ..] => {
                 let argument = known.find(|argument| argument.get_short() == Some(char::from(*letter)))?;
-                // A command that takes a member's flags also takes `-data-dir`.
+                // A command that takes a member's flags also takes `-data-dir`, which must not be
+                // read as `-d ata-dir`.
                 let has_words = self.command().get_positionals().any(Arg::is_allow_hyphen_values_set);
                 match after {
                     [] => (argument, None),
@@ -265,6 +282,8 @@ fn flag_word(argument: &Arg, value: Option<OsString>) -> Option<OsString> {
     {
         return is_on.then_some(word);
     }
+    // For a flag with a fixed set of values and no default, an empty value means that it is not
+    // given.
     let is_choice = argument.get_value_parser().possible_values().is_some() && needs_value(argument);
     if value.is_empty() && is_choice && argument.get_default_values().is_empty() {
         return None;

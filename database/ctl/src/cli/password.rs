@@ -18,7 +18,8 @@ pub fn user(user: Option<&str>, password: Option<&str>, prompt: &str) -> Result<
     Ok(Some(User::new(name, password)))
 }
 
-/// Prompts for a password at the terminal. Without one it is the next line of standard input.
+/// Prompts for a password at the terminal. Without a terminal, the password is the next line of
+/// standard input.
 pub fn ask(prompt: &str) -> Result<String, Failure> {
     if !io::stdin().is_terminal() {
         let password = read_line()?;
@@ -68,7 +69,8 @@ pub fn read_line() -> Result<String, Failure> {
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-/// The terminal does not show the typed text until this is dropped.
+/// The terminal does not show the typed text until this is dropped. It holds the settings to
+/// restore.
 struct Hidden(Termios);
 
 impl Hidden {

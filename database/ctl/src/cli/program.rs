@@ -8,11 +8,11 @@ use super::go_flags::HELP;
 
 /// The etcd version whose behaviour Synod has.
 pub const ETCD_VERSION: &str = "3.7.1";
-/// Its first two numbers.
+/// The first two numbers of [`ETCD_VERSION`].
 pub const API_VERSION: &str = "3.7";
 
-/// The commands of etcdctl, and two that 0.1.3 has listed with them. Only these are abbreviated, so
-/// a new command leaves each abbreviation unique.
+/// The commands of etcdctl, and also `ntp` and `kdc`, which Synod 0.1.3 has listed with them. Only
+/// these can be abbreviated, so a new command leaves each abbreviation unique.
 const OF_ETCDCTL: &[&str] = &[
     "get",
     "put",
@@ -41,8 +41,10 @@ const OF_ETCDCTL: &[&str] = &[
     "kdc",
     HELP,
 ];
+/// The commands of etcdutl.
 const OF_ETCDUTL: [&str; 6] = ["snapshot", "defrag", "hashkv", "completions", "version", HELP];
 
+/// The reason why the commands of etcd's old API are missing.
 const API_2: &str =
     "it belongs to the etcd v2 API, which Synod does not have; use `get`, `put`, `del` and `watch`";
 
@@ -83,7 +85,8 @@ impl Program {
         matches!(self, Self::Etcdctl | Self::Etcdutl)
     }
 
-    /// Whether the tool of etcd that this program replaces has the command.
+    /// Whether the tool of etcd that this program replaces has the command, which may then be
+    /// abbreviated. For Synod and etcd, that tool is etcdctl.
     pub fn shares(self, command: &str) -> bool {
         match self {
             Self::Etcdutl => OF_ETCDUTL.contains(&command),

@@ -44,10 +44,12 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
             printer.line("Authentication Enabled")?;
         }
         Command::Disable => {
+            // `Allowed` lets the client send the request again if its answer is lost.
             block_on(call!(client, Allowed, auth.auth_disable(AuthDisableRequest {})))?;
             printer.line("Authentication Disabled")?;
         }
         Command::Status => {
+            // This only refuses `-w table`.
             context.printer_without_table()?;
             let answer = block_on(call!(client, Allowed, auth.auth_status(AuthStatusRequest {})))?;
             printer.print(&answer)?;
@@ -63,6 +65,7 @@ async fn enable(client: &Client) -> Result<(), Failure> {
     if failure.message.as_deref() != Some(errors::ROOT_ROLE_NOT_FOUND) {
         return Err(failure);
     }
+    // The role may exist already, without having been granted.
     match call!(client, Forbidden, auth.role_add(AuthRoleAddRequest { name: ROOT.into() })).await {
         Err(failure) if failure.message.as_deref() != Some(errors::ROLE_EXISTS) => return Err(failure),
         _ => {}

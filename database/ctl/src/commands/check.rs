@@ -29,6 +29,7 @@ const PERF_TIME: Duration = Duration::from_secs(60);
 const PERF_KEYS: u64 = 1_000_000;
 /// The check passes with this fraction of the requested throughput.
 const THROUGHPUT_PART_MIN: f64 = 0.9;
+/// The limits of `perf` for the highest latency, and for the standard deviation of the latencies.
 const SLOWEST_SECONDS_MAX: f64 = 0.5;
 const DEVIATION_SECONDS_MAX: f64 = 0.1;
 const MEBIBYTE: f64 = 1_048_576.0;
@@ -110,6 +111,7 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
             };
             let measured = block_on(async {
                 demand_no_keys(&client, prefix).await?;
+                // The keys are deleted even if the measurement has failed.
                 let measured = bench::measure(&options, &writes(prefix, PERF_KEYS, clients), &sending).await;
                 clean_up(context, &client, prefix, *after).await?;
                 measured
@@ -127,6 +129,7 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
             printer.line(format_args!(
                 "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value]."
             ))?;
+            // The resident memory of the first endpoint in bytes, without and with the keys.
             let (before, filled) = block_on(async {
                 demand_no_keys(&client, prefix).await?;
                 let before = resident_bytes(&options).await?;
@@ -142,7 +145,7 @@ pub fn run(context: &Context, check: &ClusterCheck) -> Result<Exit, Failure> {
     }
 }
 
-/// Puts of 1 KiB.
+/// A load of puts of 1 KiB to `count` keys, with up to `clients` requests in flight.
 fn writes(prefix: &str, count: u64, clients: u64) -> Load {
     Load {
         workload: Workload::Put,
@@ -155,6 +158,8 @@ fn writes(prefix: &str, count: u64, clients: u64) -> Load {
     }
 }
 
+/// Prints etcdctl's line for each threshold. `requested` is the intended rate, in writes per
+/// second.
 fn perf_verdict(context: &Context, requested: f64, measured: &Measurement) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     let mut passed = measured.errors == 0;
@@ -210,6 +215,7 @@ async fn demand_no_keys(client: &Client, prefix: &str) -> Result<(), Failure> {
     )))
 }
 
+/// Deletes the test keys, and then compacts and defragments if `after` asks for it.
 async fn clean_up(context: &Context, client: &Client, prefix: &str, after: After) -> Result<(), Failure> {
     let revision = bench::remove(client, prefix).await?;
     let mut printer = context.printer();

@@ -28,9 +28,11 @@ pub struct Arguments {
     physical: bool,
 }
 
-/// Sends the request to one endpoint only. A physical compaction has no timeout by default.
+/// Compacts the history. The request is not repeated if its answer is lost. A physical compaction
+/// has no timeout by default.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
+    // For a time, the cluster is asked for the newest revision at that time.
     let revision = block_on(arguments.revision.revision(&client))?;
     let request = CompactionRequest { revision, physical: arguments.physical };
     let send = async |channel| client::kv(channel).compact(request).await;

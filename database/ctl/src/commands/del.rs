@@ -34,6 +34,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let request = arguments.request()?;
     let printer = context.printer_without_table()?;
     let client = context.client()?;
+    // `Forbidden`: if the answer is lost, a second attempt could delete newer keys.
     let answer = block_on(call!(client, Forbidden, kv.delete_range(request)))?;
     printer.finish(&answer)
 }

@@ -41,6 +41,7 @@ pub fn run(context: &Context, command: Command) -> Result<Exit, Failure> {
     let printer = context.printer_without_table()?;
     let client = context.client()?;
     let request = DowngradeRequest { action: action.into(), version };
+    // `Forbidden`: the request is not sent again if its answer is lost.
     let answer = block_on(call!(client, Forbidden, maintenance.downgrade(request)))?;
     printer.finish(&Downgraded { step, answer })
 }

@@ -36,6 +36,7 @@ pub struct Arguments {
 
 /// Campaigns or listens until a signal arrives.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    // This only refuses `-w table`, before anything is sent.
     context.printer_without_table()?;
     let client = context.client()?;
     match &arguments.proposal {
@@ -52,10 +53,13 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
 }
 
+/// Waits to become the leader, and stays it until a signal arrives or the session's lease is lost.
+/// Closing the session revokes the lease, which ends the candidacy.
 async fn campaign(context: &Context, client: &Client, name: &str, proposal: &str) -> Result<Exit, Failure> {
     let mut signals = Signals::listen()?;
     let mut session = Session::open(client, DEFAULT_TTL_SECONDS).await?;
     let lease = session.lease;
+    // The lease is renewed only while `session.lost()` is polled.
     let result = tokio::select! {
         result = lead(context, client, name, proposal, lease) => result,
         () = session.lost() => Err(Failure::refused("elect: session expired")),
@@ -94,6 +98,7 @@ async fn lead(
 async fn observe(context: &Context, client: &Client, name: &str) -> Result<Exit, Failure> {
     let request = LeaderRequest { name: name.to_owned().into() };
     let mut endpoint = 0;
+    // The revision of the last leader that was printed.
     let mut shown = 0;
     loop {
         let (connected, channel) = client.connect(endpoint).await?;
@@ -106,8 +111,9 @@ async fn observe(context: &Context, client: &Client, name: &str) -> Result<Exit,
     }
 }
 
-/// Prints the leaders of one connection that are newer than the revision `shown`. Returns the
-/// failure that ends the command, unless the call itself fails.
+/// Prints the leaders of one connection that are newer than the revision `shown`. It never
+/// succeeds: `Ok` has a failure that ends the command, and `Err` the error of the call, after which
+/// another endpoint may help.
 async fn show_leaders(
     context: &Context,
     channel: Channel,

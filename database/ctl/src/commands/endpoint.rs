@@ -1,7 +1,8 @@
 //! `synod endpoint`: the status, health or hash of each endpoint.
 //!
-//! Endpoints that do not answer are reported on standard error, the answers of the others are
-//! printed, and the exit code is 2.
+//! Endpoints that do not answer are reported on standard error, and the answers of the others are
+//! printed. `status` and `hashkv` then exit with 2, or with 69 if none answers. `health` exits with
+//! 1 if any endpoint is unhealthy.
 
 use std::time::{Duration, Instant};
 
@@ -69,6 +70,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
 
 /// A client of the endpoints of all members.
 pub(crate) async fn all_members(context: &Context, client: &Client) -> Result<Client, Failure> {
+    // The list need not be linearizable.
     let answer = client.members(false).await?;
     let urls: Vec<String> = answer.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
     Client::with_endpoints(&context.client_options()?, &urls)
@@ -115,7 +117,8 @@ async fn check_health(endpoint: &Client) -> (Duration, String) {
     let request = RangeRequest { key: Bytes::from_static(b"health"), ..RangeRequest::default() };
     let read = call!(endpoint, Allowed, kv.range(request)).await;
     let took = begun.elapsed();
-    // A server checks the user's rights after it has reached a quorum.
+    // A server checks the user's rights after it has reached a quorum, so a denied read shows that
+    // the endpoint works.
     if let Err(Failure { message, .. }) = read
         && message.as_deref() != Some(errors::PERMISSION_DENIED)
     {
@@ -132,8 +135,8 @@ async fn check_health(endpoint: &Client) -> (Duration, String) {
     (took, error)
 }
 
-/// Sends a request to all endpoints concurrently, so that each has the whole timeout. Returns the
-/// answers in the order of the endpoints.
+/// Sends a request to all endpoints concurrently, so that each has the whole timeout. Returns each
+/// endpoint's name and answer, in the order of the endpoints.
 pub(super) async fn ask_all<T>(client: &Client, ask: impl AsyncFn(Client) -> T) -> Vec<(String, T)> {
     let ask = &ask;
     join_all(client.each().map(|(endpoint, alone)| async move { (endpoint, ask(alone).await) })).await
@@ -144,7 +147,7 @@ pub(super) async fn ask_all<T>(client: &Client, ask: impl AsyncFn(Client) -> T) 
 pub(crate) struct Missing(usize);
 
 impl Missing {
-    /// Reports a failure.
+    /// Counts a failure, and reports it on standard error. `action` follows the words "Failed to".
     pub(crate) fn note(&mut self, action: &str, endpoint: &str, failure: Failure) {
         self.0 += 1;
         note!("Failed to {action} {endpoint} ({})", failure.message.unwrap_or_default());

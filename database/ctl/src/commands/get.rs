@@ -113,6 +113,7 @@ enum Target {
 
 /// Reads the keys, and prints them in the selected format.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    // Wrong keys are refused before a password is prompted for, or anything is sent.
     arguments.keys.range()?;
     let mut printer = context.printer_without_table()?;
     if arguments.count_only && printer.format == Format::Simple {
@@ -129,6 +130,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         let answer = block_on(read_stream(&client, &request))?;
         return printer.finish(&answer);
     }
+    // `Allowed`: a read may be sent again if its answer is lost.
     let answer = block_on(call!(client, Allowed, kv.range(request)))?;
     printer.finish(&answer)
 }
@@ -150,7 +152,8 @@ async fn read_stream(client: &Client, request: &RangeRequest) -> Result<RangeRes
     client.call(Repeat::Allowed, read).await
 }
 
-/// Gives the last revision before a time, or with `true` the first one after it.
+/// Turns a time into a revision: the newest one at that time, or, if the second argument is true,
+/// the first one after it.
 pub type LookUp<'f> = &'f dyn Fn(Moment, bool) -> Result<i64, Failure>;
 
 /// The [`LookUp`] at a cluster.
@@ -161,7 +164,7 @@ pub fn look_up(client: &Client, moment: Moment, is_first: bool) -> Result<i64, F
 }
 
 impl Arguments {
-    /// The request for these arguments.
+    /// The request for these arguments. `at` is called only for moments that are times.
     pub fn request(&self, at: LookUp<'_>) -> Result<RangeRequest, Failure> {
         let at = |moment, is_first| match moment {
             Moment::Revision(revision) => Ok(revision),
@@ -186,8 +189,9 @@ impl Arguments {
         })
     }
 
-    /// Answers are in ascending order of keys anyway. Requesting that order would make the server
-    /// read the whole range before it applies the limit.
+    /// The order and the field to sort by. Ascending order of keys is never requested: answers have
+    /// it anyway, and the request would make the server read the whole range before it applies the
+    /// limit.
     fn sorting(&self) -> (SortOrder, SortTarget) {
         let target = match self.sort_by {
             None | Some(Target::Key) => SortTarget::Key,

@@ -19,7 +19,7 @@ use crate::cli::example;
 use crate::format::lease::TimeToLive;
 use crate::format::{Changed, Format};
 
-/// Renewals within a lease's time to live.
+/// The number of renewals within a lease's time to live.
 const RENEWALS_PER_LIFE: u32 = 3;
 /// The shortest interval between two renewals, however short the lease is.
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -89,6 +89,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
     match arguments.action {
         Action::Grant { ttl } => {
+            // The id 0 lets the server choose one. A second attempt could grant a second lease, so
+            // repeating the request is `Forbidden`.
             let answer =
                 block_on(call!(client, Forbidden, lease.lease_grant(LeaseGrantRequest { ttl, id: 0 })));
             printer.print(&answer.map_err(|failure| failure.within("failed to grant lease"))?)?;
@@ -117,8 +119,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(Exit::Fine)
 }
 
-/// Renews a lease, once or until it is gone. If an endpoint fails, the next one is tried: at first
-/// each endpoint once, and after a renewal until the lease must have expired.
+/// Renews a lease, once or until it is gone, and passes each answer to `show`. If an endpoint
+/// fails, the next one is tried: at first each endpoint once, and after a renewal until the lease
+/// must have expired.
 pub(crate) async fn keep_alive(
     client: &Client,
     id: i64,
@@ -143,6 +146,7 @@ pub(crate) async fn keep_alive(
             }
         };
 
+        // A lease that has expired or was revoked has no positive time to live.
         match answer.ttl {
             ..=0 if once => return Err(Failure::refused("etcdserver: requested lease not found")),
             ..=0 => return Ok(()),
@@ -161,6 +165,7 @@ pub(crate) async fn keep_alive(
 
 /// The keep-alive stream of a lease to one endpoint.
 struct Renewals {
+    /// The number of the endpoint in use, or of the first one to try.
     endpoint: usize,
     /// Opened by the first renewal.
     stream: Option<Stream>,
@@ -172,7 +177,8 @@ struct Stream {
 }
 
 impl Renewals {
-    /// A stream may outlive its token. Then a new one is opened, with a new login.
+    /// Renews the lease once. A stream may outlive its token; then a new stream is opened, with a
+    /// new login.
     async fn renew(&mut self, client: &Client, id: i64) -> Result<LeaseKeepAliveResponse, Failure> {
         let was_open = self.stream.is_some();
         match self.send(client, id).await {
@@ -184,6 +190,7 @@ impl Renewals {
         }
     }
 
+    /// Sends one request, on a new stream if none is open, and waits for its answer.
     async fn send(&mut self, client: &Client, id: i64) -> Result<LeaseKeepAliveResponse, Failure> {
         let ended = || Failure::unreachable("the server ended the stream");
         let request = LeaseKeepAliveRequest { id };

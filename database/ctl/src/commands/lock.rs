@@ -1,4 +1,7 @@
 //! `synod lock`: holds a lock until it is interrupted, or while a command runs.
+//!
+//! The lock is a key that is attached to the lease of a `Session`. That lease is renewed only
+//! while `session.lost()` is polled, so each long wait here polls it too.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -44,6 +47,7 @@ pub struct Arguments {
 
 /// Waits for the lock, holds it, and revokes its lease at the end.
 pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
+    // Without a command the lock's key is printed, for which `-w table` is refused.
     if arguments.command.is_empty() {
         context.printer_without_table()?;
     }
@@ -57,6 +61,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     })
 }
 
+/// Takes the lock, and holds it until the command ends, or without a command until a signal.
 async fn hold(
     context: &Context,
     client: &Client,

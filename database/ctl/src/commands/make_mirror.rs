@@ -157,10 +157,13 @@ struct Mirror {
     destination: Client,
     names: Names,
     operations_max: usize,
+    /// The number of puts and deletions that the destination has accepted.
     written: AtomicU64,
 }
 
 impl Mirror {
+    /// Copies the changes from `start_revision` on; for 0 or 1, the present keys and then their
+    /// changes. It only returns with a failure.
     async fn run(&self, mut start_revision: i64) -> Result<Exit, Failure> {
         let range = KeyRange::from_arguments(&self.names.prefix, None, true, false)?;
         if start_revision <= 1 {
@@ -169,6 +172,7 @@ impl Mirror {
             note!("Copied {written} keys as of revision {revision}; copying later changes");
             start_revision = revision + 1;
         }
+        // The session is a watch that reconnects without losing or repeating an event.
         let mut changes = Session::new(WatchCreateRequest {
             key: range.start,
             range_end: range.end,
@@ -198,8 +202,9 @@ impl Mirror {
         self.write(&mut batch).await
     }
 
-    /// Copies all keys as they are at one revision, and returns that.
+    /// Copies all keys as they are at one revision, and returns that revision.
     async fn copy(&self, range: &KeyRange) -> Result<i64, Failure> {
+        // 0 reads the first page at the newest revision, which then holds for all pages.
         let mut revision = 0;
         let mut key = range.start.clone();
         loop {
@@ -239,7 +244,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// A write whose outcome is unknown is not sent again: it could take effect after a later one.
+    /// Writes a batch as one transaction, and empties it. A write whose outcome is unknown is not
+    /// sent again: it could take effect after a later one.
     async fn write(&self, batch: &mut Batch) -> Result<(), Failure> {
         let Batch { operations: success, .. } = std::mem::take(batch);
         if success.is_empty() {

@@ -130,6 +130,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
             return Err(Failure::unsupported_format("fields"));
         }
     }
+    // These answers are made by this command, so they have no protobuf message.
     let is_question =
         matches!(arguments.action, Action::OkToStop { .. } | Action::Remove { dry_run: true, .. });
     if is_question && printer.format == Format::Protobuf {
@@ -137,6 +138,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     }
 
     let client = context.client()?;
+    // Sends a change of the members and returns its answer. It is not repeated if its outcome is
+    // unknown, but only while the only voter refuses it because of a scrub.
     macro_rules! change {
         ($method:ident, $request:expr) => {{
             let send = async |channel| client::cluster(channel).$method($request).await.map_err(as_refusal);
@@ -169,8 +172,10 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
         }
         Action::OkToStop { members, json } => {
             let options = context.client_options()?;
+            // The roll has the condition of every member, and needs no user.
             let roll = block_on(Roll::call(&options))?;
-            // Only a survey has the zones. It needs root if there are users.
+            // The roll lacks the zones, so `--zone` needs a full survey of the shards. That needs
+            // root if there are users.
             let ids = if members.has_zone() {
                 let survey = block_on(Survey::take(&options, Freshness::Any))?;
                 members.find(&survey)?
@@ -198,12 +203,15 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     Ok(Exit::Fine)
 }
 
+/// Moves a member's shards to the others, and then removes it.
 async fn remove(options: &Options, id: u64) -> Result<MemberRemoveResponse, Failure> {
+    // The intents that the evacuation has changed, such as the member's mark as leaving.
     let marks = shard::evacuate(options, id).await?;
     let request = MemberRemoveRequest { id };
     let send = async |channel| client::cluster(channel).member_remove(request).await.map_err(as_refusal);
     let removed = Client::new(options)?.call(Repeat::Forbidden, send).await;
-    // Another member may have failed since the checks. This one then stays, and is not leaving.
+    // The removal can still be refused, if another member has failed since the checks. The member
+    // then stays, so it must not remain marked as leaving.
     if removed.as_ref().is_err_and(|failure| failure.exit == Exit::Bad) {
         shard::take_back(options, marks).await;
     }
@@ -223,6 +231,7 @@ fn as_refusal(status: Status) -> Status {
 fn start_variables(name: &str, peer_urls: &[String], added: &MemberAddResponse) -> String {
     let own = added.member.clone().unwrap_or_default();
     let pairs = |member: &Member| -> Vec<String> {
+        // The cluster learns the new member's name only when that starts.
         let name = if member.id == own.id { name } else { &member.name };
         member.peer_ur_ls.iter().map(|url| format!("{name}={url}")).collect()
     };

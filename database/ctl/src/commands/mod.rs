@@ -1,4 +1,4 @@
-//! The commands. Each module has the arguments of one and runs it.
+//! The commands. Each public module has the arguments of one command, and runs it in a [`Context`].
 
 pub mod alarm;
 pub mod auth;
@@ -73,6 +73,7 @@ impl Context {
             return Ok(options.clone());
         }
         let mut options = self.global.client_options(self.program)?;
+        // For these commands, `--insecure-discovery` is true by default.
         if let Some(discovery) = self.global.discovery(true) {
             options = discovery.apply(options, &dns::Resolver::system())?;
         }

@@ -1,4 +1,7 @@
 //! The part of `synod move check` that asks a running etcd. All its requests only read.
+//!
+//! It looks for obstacles to a migration, and downloads a snapshot and etcd's hash of its keys. The
+//! program then rehearses the import with these, and adds its findings to the same [`Report`].
 
 use std::fs::File;
 use std::ops::RangeInclusive;
@@ -40,6 +43,7 @@ pub struct Report(Vec<Finding>);
 #[derive(Debug)]
 struct Finding {
     verdict: Verdict,
+    /// A word for what was checked, such as `version` or `room`.
     topic: &'static str,
     /// No two findings of a report have one text.
     text: String,
@@ -83,7 +87,7 @@ impl Report {
 
 /// What a member has sent beside its snapshot.
 pub struct Download {
-    /// Its hash from just before the snapshot, or why there is none.
+    /// The hash of its keys from just before the snapshot, or why there is none.
     pub hash: Result<FileHash, String>,
 }
 
@@ -112,7 +116,8 @@ pub async fn examine(
     Ok(None)
 }
 
-/// A member applies nothing while it hashes, so a follower is best. A learner refuses most calls.
+/// The endpoint to ask for the hash and the snapshot, with its name. A member applies nothing while
+/// it hashes, so a follower is best. A learner refuses most calls.
 async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
     let statuses = ask_all(client, async |one| one.status().await).await;
     let flaws = statuses.iter().enumerate().filter_map(|(index, (_, status))| {
@@ -121,6 +126,7 @@ async fn choose_member(client: &Client) -> Result<(String, Client), Failure> {
         let has_no_leader = status.leader == 0;
         Some((index, [status.is_learner, has_no_leader, is_leader]))
     });
+    // Arrays are compared from the left, and `false` sorts first, so the first flaw is the worst.
     let index = match flaws.min_by_key(|(_, flaws)| *flaws) {
         Some((index, _)) => index,
         None => {
@@ -141,6 +147,8 @@ struct Checks<'a> {
 }
 
 impl Checks<'_> {
+    /// Makes all checks, and saves the snapshot. It fails if the client lacks the rights for a
+    /// call. `None` if the disk has no room.
     async fn with_rights(&mut self, path: &Path, free_bytes: u64) -> Result<Option<Download>, Failure> {
         let status = self.member.status().await?;
         self.members(status.header.unwrap_or_default().member_id).await?;
@@ -160,6 +168,8 @@ impl Checks<'_> {
         Ok(Some(Download { hash }))
     }
 
+    /// Checks each member's version, and its use of the v2 API. `own_id` is the chosen member,
+    /// which is asked at the given endpoint instead of its advertised URLs.
     async fn members(&mut self, own_id: u64) -> Result<(), Failure> {
         let list = self.member.members(false).await?;
         for member in list.members {
@@ -205,6 +215,7 @@ impl Checks<'_> {
         Ok(())
     }
 
+    /// Whether the disk has room for the rehearsal. It adds the result to the report.
     fn has_room(&mut self, etcd_bytes: u64, free_bytes: u64) -> bool {
         let needed = etcd_bytes.saturating_mul(ROOM_FACTOR).saturating_add(ROOM_BYTES);
         let text =
@@ -230,6 +241,7 @@ impl Checks<'_> {
         let found = self.member.call_patiently(Repeat::Allowed, ask).await;
         let found = found.map_err(|failure| failure.message.unwrap_or_default())?;
         let revision = found.header.unwrap_or_default().revision;
+        // etcd reports -1 if it has never compacted, where the imported copy has 0.
         Ok(FileHash { hash: found.hash, revision, compacted: found.compact_revision.max(0) })
     }
 
@@ -252,6 +264,8 @@ fn judge_version(version: &str) -> (Verdict, String) {
     (Verdict::Obstacle, format!("runs etcd {version}, and Synod imports 3.{oldest} to 3.{newest}\n{cure}"))
 }
 
+/// Judges the response to `GET /v2/keys`. Keys of the v2 API are an obstacle, because Synod lacks
+/// that API.
 fn judge_v2(response: Result<(u16, Value), String>) -> (Verdict, String) {
     let nodes = match &response {
         Ok((404, _)) => return (Verdict::Passed, "the v2 API is off".to_owned()),

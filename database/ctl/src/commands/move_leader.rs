@@ -30,6 +30,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let target_id = arguments.target;
     let moved = block_on(async {
         let (leader, id) = leader(&client).await?;
+        // `Forbidden`: the request is not sent again if its answer is lost.
         let answer =
             call!(leader, Forbidden, maintenance.move_leader(MoveLeaderRequest { target_id })).await?;
         Ok(Changed {

@@ -1,4 +1,11 @@
 //! The commands of `synod move` for a cluster that follows a running etcd, and for a standby.
+//!
+//! The commands only give *orders* and print the state; the leader of the cluster does the work. An
+//! order names the phase that is wanted: `leading` for a switch, `following` for the way back, or
+//! `finished`. The state is a JSON document (`docs/operate/live-move.md`).
+//!
+//! `fence` and `back --force` are given the endpoints of the other cluster, the source. etcd takes
+//! no orders, so there they raise and clear the alarm that is its fence.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +28,7 @@ use crate::format::Format;
 
 /// What etcd answers to Synod's own service.
 const UNKNOWN_SERVICE: &str = "unknown service";
-/// What 0.1.4 answers to an order that it does not know, without a move and with one.
+/// What Synod 0.1.4 answers to an order that it does not know, without a move and with one.
 const UNKNOWN_ORDER: [&str; 2] = ["this cluster follows no etcd", "expected the phase"];
 
 /// The steps after `check`.
@@ -100,6 +107,7 @@ pub async fn run(context: &Context, command: &Command) -> Result<Exit, Failure> 
             Err(failure) => Err(failure),
             Ok(response) => {
                 let state = parse(&response.json)?;
+                // Only a primary is in these phases: while it is fenced, and after it has been.
                 if !matches!(state["phase"].as_str(), Some("fenced" | "primary")) {
                     return Err(Failure::usage(
                         "this cluster follows another one. Stop all its members, and give the --endpoints of that one",
@@ -179,6 +187,7 @@ fn parse(json: &str) -> Result<Value, Failure> {
     serde_json::from_str(json).map_err(|error| Failure::internal(error.to_string()))
 }
 
+/// Whether the server lacks the service for moves, as etcd and older versions of Synod do.
 fn is_etcd(failure: &Failure) -> bool {
     says(failure, UNKNOWN_SERVICE)
 }
@@ -187,11 +196,14 @@ fn says(failure: &Failure, words: &str) -> bool {
     failure.message.as_ref().is_some_and(|message| message.contains(words))
 }
 
+/// Reads the state of the move. With `with_clients`, the member also looks for other clients of
+/// etcd.
 async fn state(client: &Client, with_clients: bool) -> Result<StateResponse, Failure> {
     let ask = async |channel| MovingClient::new(channel).state(StateRequest { with_clients }).await;
     client.call_patiently(Repeat::Allowed, ask).await
 }
 
+/// Gives an order, and waits until it has succeeded or is refused.
 async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Failure> {
     let began = Instant::now();
     let ask = async |channel| MovingClient::new(channel).order(order.clone()).await;
@@ -207,8 +219,8 @@ async fn give(client: &Client, order: OrderRequest) -> Result<StateResponse, Fai
     })
 }
 
-/// The wrong --endpoints would stop the cluster that leads, so this names the one that it has
-/// reached.
+/// Tells the user which cluster the endpoints lead to, because a fence at the wrong `--endpoints`
+/// would stop the cluster that leads.
 async fn name_cluster(client: &Client) -> Result<(), Failure> {
     let header = client.status().await?.header.unwrap_or_default();
     note!(
@@ -219,6 +231,7 @@ async fn name_cluster(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Fences etcd with the alarm `CORRUPT`, for a made-up member id that marks an operator's fence.
 async fn fence_etcd(context: &Context, client: &Client) -> Result<Exit, Failure> {
     let request = AlarmRequest {
         action: AlarmAction::Activate.into(),
@@ -234,6 +247,7 @@ async fn fence_etcd(context: &Context, client: &Client) -> Result<Exit, Failure>
     Ok(Exit::Fine)
 }
 
+/// Clears those alarms of etcd whose member ids mark them as fences.
 async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure> {
     context.require_simple_format()?;
     let mut fences = call!(client, Allowed, maintenance.alarm(AlarmRequest::default())).await?.alarms;
@@ -249,12 +263,13 @@ async fn lift_fences(context: &Context, client: &Client) -> Result<Exit, Failure
     Ok(Exit::Fine)
 }
 
-/// The rows of the status, and whether all is well.
+/// The rows of the status, each as a topic and a text, and whether all is well.
 fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let phase = text(&state["phase"]);
     let is_standby = state["is_standby"] == true;
     let (own, source) = if is_standby { ("the standby", "the primary") } else { ("Synod", "etcd") };
+    // `follower` names the cluster that repeats the other's changes; `None` if neither does.
     let (meaning, follower) = match phase.as_str() {
         "idle" => (
             format!("no client is served until the copy begins, which needs {source} and all members"),
@@ -276,6 +291,7 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
     };
 
     let mut rows = vec![("phase", format!("{phase}: {meaning}"))];
+    // The last time up to which a standby is known to have had all changes of its primary.
     let complete = state["complete_timestamp_seconds"].as_u64().map(|at| format_time(at * 1_000));
     if let Some(revision) = state["forced_after_revision"].as_u64() {
         let since =
@@ -321,12 +337,13 @@ fn describe(state: &Value) -> (Vec<(&str, String)>, bool) {
         rows.push(("last copy", text));
     }
 
+    // Every row from here on reports a problem.
     let before_problems = rows.len();
     rows.extend(notes);
     if state["is_current"] == false {
         rows.push(("member", "it has no leader, so all this may be out of date".to_owned()));
     }
-    // 0.1.4 does not say it.
+    // Synod 0.1.4 does not send `is_in_step`. There it is enough that the hashes were found equal.
     let is_sound = state["is_in_step"].as_bool().unwrap_or(state["equal_revision"].is_u64());
     let is_in_step = is_sound && rows.len() == before_problems && state["behind"].is_u64();
     (rows, is_in_step)

@@ -61,6 +61,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
         }
         read_value(input)
     })?;
+    // `Forbidden`: if the answer is lost, a second attempt could take effect twice.
     let answer = block_on(call!(client, Forbidden, kv.put(request)))?;
     printer.finish(&answer)
 }

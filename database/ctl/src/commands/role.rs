@@ -81,14 +81,16 @@ fn parse_access(text: &str) -> Result<permission::Type, String> {
     access.ok_or_else(|| "expected read, write or readwrite".into())
 }
 
-/// A permission's range. The smallest key stands for an empty one, which cannot be permitted.
+/// The range for a permission. A permission cannot begin at the empty key, so that is replaced by
+/// the smallest real key, a zero byte.
 fn permitted(arguments: &RangeArguments) -> Result<KeyRange, Failure> {
     let range = arguments.range()?;
     let start = if range.start.is_empty() { Bytes::from_static(b"\0") } else { range.start };
     Ok(KeyRange { start, ..range })
 }
 
-/// Changes or reads roles, and prints the answer as etcdctl does.
+/// Changes or reads roles, and prints the answer as etcdctl does. `Allowed` and `Forbidden` say
+/// whether a request may be sent again if its answer is lost.
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let mut printer = context.printer_without_table()?;
     let client = context.client()?;

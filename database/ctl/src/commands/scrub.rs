@@ -1,4 +1,7 @@
 //! `synod scrub`: makes members read all their files from the disk, and shows the damage.
+//!
+//! One scrub of a member is a *pass*. Its *findings* count all damage that it has met, and its
+//! *problems* describe the damage that is not repaired, or why it could not read everything.
 
 use synod_api::scrub::{PassRequest, PassResponse};
 use synod_api::summary::SCRUBBING;
@@ -43,6 +46,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let mut printer = context.printer();
     let mut missing = Missing::default();
     let mut passes = Vec::new();
+    // The exit code of the last failure, which is used if no member was scrubbed.
     let mut failed = Exit::Unreachable;
     for (name, member) in &members {
         match block_on(scrub(name, member)) {
@@ -60,8 +64,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(if passes.is_empty() { failed } else { exit(&passes, members.len()) })
 }
 
-/// Repeats a change of the members while the only voter refuses it until the end of its scrub. Each
-/// attempt waits there for some seconds.
+/// Makes a change of the members for `synod member`. The only voter of a cluster may refuse it
+/// until its scrub has ended, so the change is repeated until then. The loop needs no pause,
+/// because each attempt waits at that member for some seconds.
 pub(super) async fn after_scrub<T>(change: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
     let mut progress = ProgressLine::new();
     loop {
@@ -95,6 +100,7 @@ async fn all_members(context: &Context) -> Result<Vec<(String, Client)>, Failure
 /// Begins a pass, and shows its progress until it ends.
 pub async fn scrub(name: &str, member: &Client) -> Result<PassResponse, Failure> {
     let mut progress = ProgressLine::new();
+    // 0 begins a new pass. Later requests have the number that the member gave it.
     let mut number = 0;
     let ended = loop {
         // The member holds each request for a second, unless the pass ends.
@@ -102,6 +108,7 @@ pub async fn scrub(name: &str, member: &Client) -> Result<PassResponse, Failure>
         let pass = match member.call(Repeat::Allowed, send).await {
             Ok(Some(pass)) if pass.is_finished => break Ok(pass),
             Ok(Some(pass)) => pass,
+            // The server has no such method.
             Ok(None) => break Err(Failure::refused("expected a member of Synod 0.1.5 or later")),
             Err(failure) => break Err(failure),
         };

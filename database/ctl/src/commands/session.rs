@@ -15,11 +15,12 @@ pub const DEFAULT_TTL_SECONDS: i64 = 60;
 pub struct Session<'c> {
     client: &'c Client,
     pub lease: i64,
+    /// The loop that renews the lease. It is no task, and runs only within [`Session::lost`].
     renewals: Pin<Box<dyn Future<Output = Result<(), Failure>> + 'c>>,
 }
 
 impl<'c> Session<'c> {
-    /// Grants the lease. Without a positive time it has the default.
+    /// Grants the lease. If `ttl_seconds` is not positive, the default applies.
     pub async fn open(client: &'c Client, ttl_seconds: i64) -> Result<Self, Failure> {
         let ttl = if ttl_seconds > 0 { ttl_seconds } else { DEFAULT_TTL_SECONDS };
         let request = LeaseGrantRequest { ttl, id: 0 };
@@ -27,13 +28,15 @@ impl<'c> Session<'c> {
         Ok(Session { client, lease, renewals: Box::pin(keep_alive(client, lease, false, |_| Ok(()))) })
     }
 
-    /// Renews the lease until it is lost.
+    /// Renews the lease, and returns when it is lost. Nothing else renews it, so the caller must
+    /// poll this beside its work. It may be cancelled and called again, but not after it has
+    /// returned.
     pub async fn lost(&mut self) {
         // The reason for the failed renewal does not matter: the lease is gone.
         let _ = self.renewals.as_mut().await;
     }
 
-    /// Ends the lease, and with it all its keys. Without an answer it ends by itself.
+    /// Revokes the lease, and with it all its keys. If that fails, the lease expires by itself.
     pub async fn close(self) {
         let request = LeaseRevokeRequest { id: self.lease };
         // Revoking a lease twice does no harm.

@@ -64,7 +64,7 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
     let lost = if arguments.without_lost_shards { block_on(lost_shards(context))? } else { None };
 
     let failed = |error: io::Error| Failure::usage(format!("{}: {error}", part.display()));
-    // A file that an earlier attempt left may be readable by others.
+    // A file that an earlier attempt left is not reused, because it may be readable by others.
     let _ = fs::remove_file(&part);
     let file = File::create_new(&part).map_err(failed)?;
     let copied = block_on(async {
@@ -92,7 +92,9 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
     Ok(Exit::Fine)
 }
 
-/// Names the lost shards to the user, and returns the header that names them to the member.
+/// Names the lost shards to the user, and returns the header that names them to the member; `None`
+/// if no shard is lost. The header has the log index of the map's last plan and then the positions
+/// of the shards, separated by commas.
 async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, Failure> {
     let survey = Survey::take(&context.client_options()?, Freshness::Any).await?;
     let mut header = survey.map.planned.to_string();
@@ -103,8 +105,8 @@ async fn lost_shards(context: &Context) -> Result<Option<MetadataValue<Ascii>>, 
     Ok(header.contains(',').then(|| header.parse().expect("numbers and commas are a valid header")))
 }
 
-/// Writes a member's snapshot to the file. Its last bytes must be the SHA-256 of the others, as in
-/// etcd's snapshots. Returns what it lacks.
+/// Writes a member's snapshot to the file, and returns what a damaged member has left out of it.
+/// `lost` is the header from [`lost_shards`], and `failed` describes an error of the file.
 pub(super) async fn copy(
     client: &Client,
     mut file: &File,
@@ -116,6 +118,7 @@ pub(super) async fn copy(
     let saved = Cell::new(0);
     let copying = async {
         let write = async |piece: &[u8]| {
+            // An older member ignores the requested format, and sends its own.
             if saved.get() == 0 && form == Form::Etcd && piece.starts_with(b"synod snapshot") {
                 return Err(Failure::refused(
                     "this member's version cannot write snapshots in etcd's format: upgrade the member",
@@ -129,7 +132,9 @@ pub(super) async fn copy(
     show_while(|| format!("{} saved", size(saved.get() as i64)), copying).await
 }
 
-/// Passes a member's snapshot to `write`. Returns what it lacks.
+/// Passes a member's snapshot to `write`, and returns what a damaged member has left out of it.
+/// `lost` is the header that names the shards to leave out. The snapshot's last bytes must be the
+/// SHA-256 of the others, as in etcd's snapshots.
 pub async fn download(
     channel: Channel,
     form: Form,
@@ -146,6 +151,8 @@ pub async fn download(
     let mut pieces = pieces.map_err(|error| client::failure_of(&error))?.into_inner();
 
     let mut digest = Sha256Behind::default();
+    // A damaged member sends all pieces, and then lists what is missing in its final status. That
+    // status is OK if only history is missing, and an error if keys are.
     let left_out = loop {
         match pieces.message().await {
             Ok(Some(piece)) => {
@@ -173,7 +180,9 @@ pub async fn download(
 
 /// The SHA-256 of a stream without its last bytes, which should be that hash.
 struct Sha256Behind {
+    /// The hash of all bytes before `end`.
     before: digest::Context,
+    /// The last bytes so far, at most as many as a hash has.
     end: Vec<u8>,
 }
 

@@ -39,6 +39,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let options = Options { user: None, ..context.client_options()? };
     let report = block_on(async {
         let mut report = Report::gather(&options).await?;
+        // The member that has applied the most entries is also asked for the shard map.
         if let Some(informant) = report.informant() {
             let client = Client::with_endpoints(&options, &informant.client_ur_ls)?;
             // etcd and earlier versions have no such method.

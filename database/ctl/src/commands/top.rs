@@ -1,4 +1,8 @@
 //! `synod top`: the prefixes and the clients that cause the load.
+//!
+//! Each member counts the traffic of its own clients, so all members are asked, and [`Top`] adds up
+//! their figures. The sizes of the keys need a pass over a member's store, so members are asked for
+//! them one by one, and only until all sizes are known.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
@@ -127,7 +131,8 @@ impl Source {
     }
 }
 
-/// Prefers the given endpoints to the URLs that the members advertise.
+/// All members that have started, sorted by name. A member is reached at one of the given endpoints
+/// if possible, and otherwise at the URLs that it advertises.
 async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
     let given = Client::new(options)?;
     let mut list = given.call(Repeat::Allowed, Summary::ask_list).await?;
@@ -137,6 +142,7 @@ async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
         let header = list.header?;
         (header.cluster_id == cluster_id).then_some((header.member_id, client))
     };
+    // The clients of the given endpoints, by the id of the member behind each.
     let mut known = BTreeMap::from_iter(join_all(given.each().map(identify)).await.into_iter().flatten());
 
     list.members.retain(|member| !member.client_ur_ls.is_empty());
@@ -152,7 +158,8 @@ async fn find_members(options: &Options) -> Result<Vec<Source>, Failure> {
     Ok(members)
 }
 
-/// Asks the members. It fails if none of them answers.
+/// Asks the members. It fails if none of them answers. With `waits`, it waits for a member that is
+/// counting sizes; otherwise the result only says that they are being counted.
 async fn gather(members: &[Source], arguments: &Arguments, waits: bool) -> Result<Top, Failure> {
     let prefix = &arguments.prefix;
     let mut top = Top::of(arguments.prefix.clone());
@@ -218,6 +225,7 @@ fn tables(top: &Top, arguments: &Arguments, has_borders: bool) -> std::io::Resul
         clients.iter().map(|row| client_row(top, row)),
     );
 
+    // The first row has the sums of all keys.
     let mut out = heading(top, &prefixes[0].figures, arguments).into_bytes();
     for table in [prefix_table, client_table] {
         out.push(b'\n');

@@ -101,7 +101,8 @@ impl Prompt {
     }
 }
 
-/// Changes or reads users, and prints the answer as etcdctl does.
+/// Changes or reads users, and prints the answer as etcdctl does. `Allowed` and `Forbidden` say
+/// whether a request may be sent again if its answer is lost.
 pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let mut printer = context.printer_without_table()?;
     let client = context.client()?;

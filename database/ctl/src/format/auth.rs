@@ -1,4 +1,6 @@
 //! Output for users, roles and authentication.
+//!
+//! The formats are etcdctl's. In each `match`, the last arm writes protobuf, and refuses a table.
 
 use synod_api::authpb::{Permission, permission};
 use synod_api::etcdserverpb::{
@@ -67,6 +69,8 @@ pub struct RolePermissions<'a> {
 impl RolePermissions<'_> {
     fn write_simple(&self, out: &mut Printer<'_>) -> Written {
         out.line(format_args!("Role {}", self.role))?;
+        // Each list leaves out the permissions of the `other` kind only, so those for reading and
+        // writing are in both.
         for (title, other) in [("KV Read:", permission::Type::Write), ("KV Write:", permission::Type::Read)] {
             out.line(title)?;
             let permissions = self.answer.perm.iter().filter(|permission| permission.perm_type() != other);

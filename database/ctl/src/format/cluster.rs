@@ -1,4 +1,8 @@
 //! Output for members, alarms, endpoints and snapshot files.
+//!
+//! The formats are etcdctl's. `out.message` writes protobuf and refuses a table. `out.table` writes
+//! the simple format or a table, and refuses protobuf. `Columns::Old` and `Columns::New` are the
+//! columns of etcd's tools in the versions 3.5 and 3.7.
 
 use std::time::Duration;
 
@@ -89,7 +93,8 @@ pub struct MembersChanged {
     id: u64,
     /// The words between the member and the cluster in the sentence.
     what: &'static str,
-    /// The answers to other changes have the same fields, except for the added member.
+    /// The answer, in the type for an addition. The answers to other changes have the same fields,
+    /// except for the added member.
     answer: MemberAddResponse,
 }
 
@@ -116,6 +121,7 @@ impl Answer for MembersChanged {
                 let added = Object::with_header(header).object("member", member.as_ref().map(member_json));
                 out.json(added.list("members", members.iter().map(member_json)))
             }
+            // Without an added member, the answer is encoded like a list of members.
             _ if member.is_none() => out.message(&MemberListResponse { header, members }),
             _ => out.message(&self.answer),
         }
@@ -389,7 +395,8 @@ pub struct FileHash {
     pub hash: u32,
     /// The newest revision in the hash.
     pub revision: i64,
-    /// The compacted revision; -1 if there is none.
+    /// The compacted revision. If there is none, it is -1 for printing, but 0 in
+    /// `synod move check`.
     pub compacted: i64,
 }
 

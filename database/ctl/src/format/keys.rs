@@ -1,4 +1,6 @@
 //! Output for keys: ranges, puts, deletions, transactions and watches.
+//!
+//! The formats are etcdctl's. `out.message` writes protobuf, and refuses a table.
 
 use synod_api::etcdserverpb::response_op::Response;
 use synod_api::etcdserverpb::{

@@ -1,4 +1,7 @@
 //! Prints the answers to requests about leases, in the formats of etcdctl.
+//!
+//! `out.message` writes protobuf, and refuses a table. In JSON, the fields of the header stand
+//! beside those of the lease (`from_header`), and are not nested as in other answers.
 
 use bytes::Bytes;
 use synod_api::etcdserverpb::{
@@ -51,6 +54,7 @@ impl Answer for TimeToLive {
         let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, ref keys } = self.answer;
         let times = format!("lease {id:016x} granted with TTL({granted_ttl}s), remaining({ttl}s)");
         match out.format {
+            // The server gives these times for a lease that does not exist.
             Format::Simple if granted_ttl == 0 && ttl == -1 => {
                 out.line(format!("lease {id:016x} already expired"))
             }

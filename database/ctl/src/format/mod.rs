@@ -118,7 +118,8 @@ impl<'w> Printer<'w> {
         self.line(object.finish())
     }
 
-    /// Writes an answer that has a message but no table.
+    /// Writes an answer that has a message but no table. Callers handle the other formats first, so
+    /// this is left with protobuf, and with a table, which it refuses.
     fn message(&mut self, message: &impl prost::Message) -> Written {
         match self.format {
             Format::Protobuf => Ok(self.out.write_all(&message.encode_to_vec())?),
@@ -126,7 +127,8 @@ impl<'w> Printer<'w> {
         }
     }
 
-    /// Writes an answer that has a table but no message.
+    /// Writes an answer that has a table but no message. Callers handle JSON and fields first, so
+    /// the format that it refuses is protobuf.
     fn table(&mut self, table: &Table) -> Written {
         match self.format {
             Format::Simple => Ok(table.write_simple(&mut self.out)?),

@@ -1,4 +1,8 @@
 //! Runs a workload against a cluster and measures it.
+//!
+//! A *client* makes one request at a time, and several clients share a connection. `watch.rs` runs
+//! the workload `watch`. The others run in `request_loop.rs`, or with `--client plain` in
+//! `plain.rs`.
 
 use std::time::Duration;
 
@@ -20,29 +24,31 @@ const CONNECTIONS_FOR_MANY: u32 = 18;
 const FEW_CLIENTS_MAX: u64 = 64;
 /// Connections that write the keys before reads are measured.
 const FILL_CONNECTIONS: u64 = 9;
-/// Requests in flight per connection.
+/// The puts in flight on each of these connections.
 const FILL_IN_FLIGHT: usize = 8;
 
 /// How a load is sent.
 pub struct Sending {
     pub time: Duration,
-    /// Requests per second, for an open loop.
+    /// Requests per second, for an open loop. With `None`, a client sends its next request as soon
+    /// as it has an answer.
     pub rate: Option<u32>,
-    /// By default it depends on the number of clients.
+    /// The number of connections; `None` for a default that depends on the number of clients.
     pub connections: Option<u32>,
-    /// Whether requests go through tonic.
+    /// Whether requests go through tonic, an ordinary gRPC library.
     pub is_plain: bool,
     /// Whether clients take the connections in turn.
     pub is_round_robin: bool,
 }
 
-/// Connects and measures. Unrecorded values have the length of `load.value`, but are random
-/// letters, so that compression does not flatter a store.
+/// Connects and measures. Unless a history is recorded, the values have the length of `load.value`,
+/// but are random letters, so that compression does not flatter a store.
 pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Result<Measurement, Failure> {
     let by_default = if load.clients <= FEW_CLIENTS_MAX { CONNECTIONS_FOR_FEW } else { CONNECTIONS_FOR_MANY };
     let count = load.clients.min(sending.connections.unwrap_or(by_default).into()) as usize;
     let dialer = Dialer::new(options)?;
     let tonic_client = client::Client::new(options)?;
+    // The connections are in one of these two lists, and the other stays empty.
     let mut callers = Vec::new();
     let mut channels = Vec::new();
     for number in 0..count {
@@ -54,6 +60,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
     }
 
     let values = Values::letters(load.value.len());
+    // Makes the clients with the numbers `first`, `first + step` and so on.
     let clients = |first: usize, step| -> Vec<Client> {
         (first as u64..load.clients)
             .step_by(step)
@@ -70,6 +77,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
         if sending.is_plain {
             return Ok(plain::run(tonic_client, &channels, clients(0, 1), &plan).await);
         }
+        // Without round robin the ring is empty, so each loop gets `None` for its place.
         let mut places = ring::places(if sending.is_round_robin { count } else { 0 }).into_iter();
         let loops = callers.into_iter().enumerate().map(|(number, caller)| {
             request_loop::run(
@@ -89,6 +97,7 @@ pub async fn measure(options: &Options, load: &Load, sending: &Sending) -> Resul
         format!("{seconds:.1} of {:.0} s   {:.0}/s", sending.time.as_secs_f64(), plan.answer_rate())
     };
     let mut measurement = show_while(progress, running).await?;
+    // Only watchers note the time of their last event.
     if measurement.took.is_zero() {
         measurement.took = plan.began.elapsed();
     }
@@ -101,6 +110,7 @@ pub async fn fill(options: &Options, load: &Load) -> Result<(), Failure> {
     let dialer = Dialer::new(options)?;
     let count = load.keys.count.min(FILL_CONNECTIONS);
     let values = Values::letters(load.value.len());
+    // Each connection writes every `count`th key, from the key with its own number on.
     let fill_part = async |first: u64| {
         let mut caller = Caller::dial(&dialer, first as usize).await?;
         let mut numbers = (first..load.keys.count).step_by(count as usize);

@@ -124,6 +124,8 @@ impl Arguments {
         let mut history = None;
         if self.history.is_some() {
             prefix = format!("bench-{:x}/", SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos());
+            // The history of these workloads needs the store's revision at the start, which any
+            // read returns. `Allowed` lets the client repeat that read.
             let mut revision = None;
             if matches!(self.workload, Workload::Cas | Workload::Requests) {
                 let request = RangeRequest { key: prefix.clone().into(), ..RangeRequest::default() };
@@ -173,6 +175,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
     let options = context.client_options()?;
     let load = runtime.block_on(arguments.load(&client))?;
+    // A recorded run does not write the keys first, because its history would lack these puts.
     let reads =
         matches!(workload, Workload::Get | Workload::GetSerializable | Workload::Mixed | Workload::List);
     if reads && !arguments.no_fill && load.history.is_none() {
@@ -206,7 +209,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     Ok(if measurement.latency.is_empty() { Exit::Unreachable } else { Exit::Fine })
 }
 
-/// Removes all keys with a prefix, and returns the revision of that.
+/// Deletes all keys with a prefix, and returns the store's revision after the deletion.
 pub async fn remove(client: &Client, prefix: &str) -> Result<i64, Failure> {
     let KeyRange { start: key, end: range_end } = KeyRange::from_arguments(prefix, None, true, false)?;
     let request = DeleteRangeRequest { key, range_end, prev_kv: false };

@@ -1,4 +1,8 @@
-//! Independent clients on an ordinary gRPC library, as most programs have them.
+//! `synod bench --client plain`: independent clients on an ordinary gRPC library, as most programs
+//! have them.
+//!
+//! A *caller* is one client of the load, with one request in flight. `Client` is the program's etcd
+//! client, which only opens the connections here.
 //!
 //! The library may write requests of one connection together if they are ready at once; with a
 //! connection for each caller every request is a write of its own. The generator takes more CPU
@@ -47,6 +51,7 @@ async fn connect(client: &Client, number: usize) -> Result<Channel, Failure> {
 
 /// A connection of several callers. The first that finds it lost replaces it.
 pub struct SharedChannel {
+    /// The number of the connection, which selects its endpoint.
     number: usize,
     current: tokio::sync::Mutex<Current>,
 }
@@ -63,6 +68,7 @@ impl SharedChannel {
         self.current.lock().await.clone()
     }
 
+    /// Replaces the connection of the generation `lost`, unless another caller has done so.
     async fn replace(&self, lost: u64, client: &Client) -> Result<(), Failure> {
         let mut current = self.current.lock().await;
         if current.generation == lost {
@@ -73,7 +79,7 @@ impl SharedChannel {
     }
 }
 
-/// Sends one request after the other.
+/// Sends one request after the other until the plan ends. Returns the caller, for its history.
 async fn call(
     client: Arc<Client>,
     connection: Arc<SharedChannel>,
@@ -82,6 +88,7 @@ async fn call(
     measurement: Arc<Mutex<Measurement>>,
 ) -> synod_load::Client {
     let mut current = connection.get().await;
+    // The latency counts from the time at which the plan wants a request, even if it leaves later.
     for intended in plan.turns() {
         if intended > Instant::now() {
             PreciseSleep::until(intended).await;
@@ -102,7 +109,7 @@ async fn call(
 
         if is_lost {
             reason = format!("the connection was lost: {reason}");
-            // Without a new one, the next request fails and tries again.
+            // If no new connection can be opened, the next request fails and leads here again.
             if connection.replace(current.generation, &client).await.is_ok() {
                 current = connection.get().await;
             }

@@ -14,6 +14,7 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
         writeln!(out, "{}", json(arguments, measurement))?;
         return Ok(());
     }
+    // The histogram has microseconds.
     let milliseconds = |quantile| measurement.latency.value_at_quantile(quantile) as f64 / 1_000.0;
     writeln!(
         out,
@@ -27,6 +28,7 @@ pub fn print(arguments: &Arguments, measurement: &Measurement) -> Result<(), Fai
 
     let answers = measurement.latency.len();
     let errors = measurement.errors;
+    // Only the workload `watch` counts puts. Its latencies are those of the watchers' events.
     let what = if measurement.puts.is_some() { "events" } else { "answers" };
     note!("{answers} {what} and {errors} errors in {:.1} s", measurement.took.as_secs_f64());
     if let Some(puts) = measurement.puts {

@@ -3,6 +3,10 @@
 //! All clients of a connection run in one task. The answers of one read are handled together, each
 //! client then sends its next request, and all requests leave in one write. So the load generator
 //! batches as the server does, to save CPU time. The clock is read once per batch.
+//!
+//! A client has at most one request in flight. The [`Plan`] says when requests are due and when the
+//! run ends. With `--round-robin` the connections form a *ring*, in which a client moves on to the
+//! next connection after each answer (`ring.rs`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -24,6 +28,7 @@ pub const ANSWER_BYTES_MAX: usize = i32::MAX as usize;
 /// A connection, with the headers of the methods that were called on it.
 pub struct Caller {
     pub connection: ClientConnection,
+    /// The headers, by the number of their method.
     heads: BTreeMap<usize, CallHead>,
 }
 
@@ -54,8 +59,9 @@ impl Caller {
     }
 }
 
-/// Sends requests until the plan ends. Reconnects when the connection is lost. With a place in a
-/// ring, it passes each client on after an answer.
+/// Sends requests until the plan ends. `caller` is the first connection, and `number` selects the
+/// endpoint for a new one when that is lost. With a place in a ring, it passes each client on after
+/// an answer.
 pub async fn run(
     dialer: Dialer,
     number: usize,
@@ -107,11 +113,14 @@ pub fn call_end(event: &Event, http: &mut Connection) -> Option<Result<(), Strin
         }
         Event::Request { .. } | Event::Pong(_) | Event::GoAway { .. } => return None,
     };
+    // 0 is gRPC's status OK.
     Some(if end.code == 0 { Ok(()) } else { Err(end.text()) })
 }
 
+/// The clients of one connection. Each is in flight, ready, waiting for a later time, or finished.
 struct RequestLoop {
     plan: Plan,
+    /// The connection's place in the ring; `None` if clients stay with their connections.
     place: Option<Place<Vec<Client>>>,
     in_flight: BTreeMap<StreamId, InFlight>,
     /// Clients that may send a request now.
@@ -120,6 +129,7 @@ struct RequestLoop {
     later: BTreeMap<(Instant, u64), Turn>,
     /// The last serial number in `later`.
     waits: u64,
+    /// Clients that send no more requests. They are kept for their histories.
     finished: Vec<Client>,
     measurement: Measurement,
 }
@@ -134,6 +144,7 @@ struct Turn {
 struct InFlight {
     client: Client,
     intended: Instant,
+    /// The bytes of the answer so far.
     messages: Messages,
 }
 
@@ -153,12 +164,15 @@ impl RequestLoop {
         requests
     }
 
+    /// Sends requests over one connection until the run is over, or the connection fails.
     async fn run_over(&mut self, caller: &mut Caller) -> std::io::Result<()> {
         loop {
             let now = Instant::now();
             self.send_due(caller, now);
 
             let due = self.later.first_key_value().map(|((at, _), _)| *at);
+            // `turn` writes the buffered requests, and waits for an event or its deadline. In a
+            // ring, clients may arrive until the plan ends, even if none is here at the moment.
             match &mut self.place {
                 Some(place) if now < self.plan.until => tokio::select! {
                     biased;
@@ -255,6 +269,7 @@ impl RequestLoop {
         }
     }
 
+    /// Counts a failed request, and lets its client pause before the next one.
     fn failed(&mut self, mut client: Client, reason: &str, now: Instant) {
         // For an answer that could not be parsed the client has recorded the failure already.
         let _ = client.complete(None);
@@ -263,6 +278,8 @@ impl RequestLoop {
         self.wait(client, intended.max(now + PAUSE_AFTER_ERROR), intended);
     }
 
+    /// Gives each client the time of its next request. If that is beyond the end of the plan, the
+    /// client waits only until the end.
     fn plan_next(&mut self, clients: Vec<Client>, now: Instant) {
         for client in clients {
             let intended = self.plan.next_start(now);

@@ -8,10 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// A connection's place in the ring. The number of clients bounds the queues.
+/// A connection's place in the ring. `T` is a batch of clients, so the number of clients bounds the
+/// queues.
 pub struct Place<T> {
+    /// The position of this place in `all`.
     number: usize,
     all: Arc<[Inbox<T>]>,
+    /// The clients that are passed on to this place.
     pub arrivals: UnboundedReceiver<T>,
 }
 

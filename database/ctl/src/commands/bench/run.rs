@@ -1,4 +1,4 @@
-//! The result of a run.
+//! The result of a run of `synod bench` or `synod check perf`.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Measurement {
         self.first_error.get_or_insert_with(|| reason.to_owned());
     }
 
-    /// Adds up the results of several connections.
+    /// Adds up the results of several connections. It leaves `cpu` and `puts` to the caller.
     pub fn sum(parts: Vec<Measurement>) -> Self {
         let mut sum = Self::new();
         for part in parts {

@@ -25,7 +25,7 @@ const TIME_DIGITS: usize = 16;
 const LAST_EVENTS: Duration = Duration::from_millis(500);
 
 /// Puts one key again and again, on a connection of its own. Every watcher records when it receives
-/// the event.
+/// the event. There are `load.clients` watchers, which are spread over the connections `callers`.
 pub async fn measure(
     dialer: &Dialer,
     callers: Vec<Caller>,
@@ -34,6 +34,7 @@ pub async fn measure(
     plan: &Plan,
 ) -> Result<Measurement, Failure> {
     let mut writer = Caller::dial(dialer, 0).await?;
+    // This channel carries nothing. Each watch holds a sender until the server confirms it.
     let (unready, mut all_ready) = mpsc::unbounded_channel();
     let (stop, stopped) = watch::channel(false);
     let mut watching = JoinSet::new();
@@ -60,6 +61,7 @@ pub async fn measure(
     // The channel closes when each watch is confirmed, or its connection has failed.
     all_ready.recv().await;
 
+    // The parts of the values that follow their times.
     let rests = Values::letters(load.value.len().saturating_sub(TIME_DIGITS));
     // The writer's time begins when all watchers are ready.
     let writing = Plan::new(plan.until - plan.began, rate);
@@ -75,6 +77,7 @@ pub async fn measure(
         let mut value = format!("{:0TIME_DIGITS$x}", plan.began.elapsed().as_nanos()).into_bytes();
         value.extend_from_slice(&rests.take());
         writer.send(&Call::put(load.keys.key(0), value.into()));
+        // The writer has one put in flight, and waits for its answer.
         while writer.wait_for_ends().await? == 0 {}
         puts += 1;
     }
@@ -129,6 +132,7 @@ impl Watchers {
         }
     }
 
+    /// Handles the complete responses of a stream, and records the latency of each event.
     fn take(&mut self, messages: &mut Messages) -> Result<(), String> {
         while let Some(message) = messages.next(ANSWER_BYTES_MAX).map_err(|error| error.to_string())? {
             let now = self.plan.began.elapsed();

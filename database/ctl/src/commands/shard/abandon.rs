@@ -1,4 +1,7 @@
 //! `synod shard abandon`: gives up a shard that no running member holds.
+//!
+//! The shard's range begins again without keys, at members that this module chooses. A shard's
+//! *rank* is its position in the map, from 0; users count from 1.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +37,8 @@ impl<'s> Abandonment<'s> {
         }
 
         let running = survey.peers.iter().filter(|peer| peer.answer.is_ok() && !peer.member.is_learner);
+        // The members that can take the shard. Those that are leaving or away are left out if
+        // enough others remain.
         let mut able = Vec::from_iter(running.map(|peer| peer.member.id));
         let stays = |id: &u64| !survey.intents.leaving.contains(id) && survey.away_seconds(*id).is_none();
         if able.iter().filter(|id| stays(id)).count() >= survey.map.copies as usize {
@@ -42,6 +47,8 @@ impl<'s> Abandonment<'s> {
         let zones: BTreeMap<NodeId, String> =
             able.into_iter().map(|id| (NodeId(id), survey.zone(id).to_owned())).collect();
 
+        // All shards are placed together, so that the members' other shards count. Only the result
+        // for the lost one is used.
         let load = |other: usize| {
             // The lost shard is placed as if it had no holders.
             let holders: &[u64] = if other == rank { &[] } else { &survey.map.shards[other].target };
@@ -51,6 +58,7 @@ impl<'s> Abandonment<'s> {
         let loads: Vec<Load> = (0..survey.map.shards.len()).map(load).collect();
         let targets = place(&loads, &zones, survey.map.copies as usize, None);
         let replicas = targets[rank].iter().map(|id| id.0).collect();
+        // With `after`, the cluster refuses the order if another plan has come first.
         Ok(Abandonment {
             survey,
             request: AbandonRequest { after: survey.map.planned, rank: rank as u32, replicas },

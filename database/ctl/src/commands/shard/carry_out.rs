@@ -1,4 +1,8 @@
 //! Asks for confirmation, sends a plan, and watches the cluster until it has carried the plan out.
+//!
+//! The cluster is watched by repeated [`Survey`]s, each of which has the shard map and the figures
+//! of all members. The map's field `planned` is the log index of its last plan. A shard is
+//! *settled* when its replicas are its *target*, the members that shall hold it.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
@@ -23,7 +27,7 @@ const PATIENCE_WITH_ABSENT: Duration = Duration::from_secs(15);
 /// The pause between two surveys doubles from the first value to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The most plans of one command.
+/// The most attempts of [`insist`].
 const ATTEMPTS_MAX: usize = 5;
 
 /// Asks at the terminal whether to go on.
@@ -45,7 +49,8 @@ pub fn confirm() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sends a plan with its intents. Returns a lower bound of `planned` for the maps that have it.
+/// Sends a proposal's plan, if it changes the map, and its intents. Returns a number for [`watch`]:
+/// a map whose `planned` is lower does not have the plan yet.
 pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, Failure> {
     let client = Client::new(options)?;
     let map = &proposal.survey.map;
@@ -61,6 +66,7 @@ pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, F
         }
     }
 
+    // Otherwise they go one after the other, also if a member is too old for a joint entry.
     if let Some(plan) = plan {
         call!(client, Forbidden, shards.plan(plan)).await?;
     }
@@ -70,7 +76,8 @@ pub async fn submit(options: &Options, proposal: &Proposal<'_>) -> Result<u64, F
     Ok(planned)
 }
 
-/// Changes the intents. Returns `false` if some member is too old for them.
+/// Changes the intents. Returns `false` if some member is too old for them. An empty request is not
+/// sent.
 pub async fn intend(client: &Client, request: &IntendRequest) -> Result<bool, Failure> {
     if *request == IntendRequest::default() {
         return Ok(true);
@@ -92,7 +99,8 @@ pub(crate) async fn take_back(options: &Options, made: IntendRequest) {
     }
 }
 
-/// Repeats a command whose plan is refused because the planner's came first.
+/// Runs a command, and runs it again if its plan is refused because another one, such as the
+/// planner's, came first.
 pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<T, Failure> {
     let is_overtaken = |message: &str| message.contains(&ShardError::MapChanged.to_string());
     for _ in 1..ATTEMPTS_MAX {
@@ -106,8 +114,11 @@ pub async fn insist<T>(command: impl AsyncFn() -> Result<T, Failure>) -> Result<
     command().await
 }
 
-/// Shows progress until the shards of a proposal are at their targets, in a map that is at
-/// least as new as a plan. Returns the time that this took.
+/// Shows progress until the shards of a proposal are at their targets, and returns the time that
+/// this took. `planned` is the result of [`submit`].
+///
+/// It fails with `Exit::Partial` if it only stops waiting, after a signal or after `patience`
+/// without progress, and with `Exit::Bad` if the plan was changed meanwhile.
 pub async fn watch(
     options: &Options,
     planned: u64,
@@ -128,7 +139,8 @@ pub async fn watch(
     }
 }
 
-/// Returns the last survey, or the reason if it gives up.
+/// Surveys the members until the shards with the keys `starts` are settled. Returns the last
+/// survey, or the reason if it gives up.
 async fn follow(
     options: &Options,
     planned: u64,
@@ -137,13 +149,16 @@ async fn follow(
     line: &mut ProgressLine,
 ) -> Result<Survey, String> {
     let mut last = Remainder::default();
+    // The time of the last progress.
     let mut moved = Instant::now();
     let mut pause = PAUSE_MIN;
+    // The most bytes that were ever missing.
     let mut total = 0;
     loop {
         let mut obstacle = None;
         let mut patience = patience;
         match Survey::take(options, Freshness::Any).await.map(|survey| only(survey, starts)) {
+            // No member that answers has applied the plan yet.
             Ok(survey) if survey.map.planned < planned => {}
             Ok(survey) if survey.is_settled() => return Ok(survey),
             Ok(survey) => {
@@ -174,7 +189,8 @@ async fn follow(
     }
 }
 
-/// Makes all shards of a survey look settled, but for those that have one of these keys.
+/// Makes all shards of a survey look settled, except those that contain one of these keys. So the
+/// command does not wait for moves that are not its own.
 fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
     let shards = &mut survey.map.shards;
     let rank = |key: &Bytes| shards.partition_point(|shard| shard.start <= *key).saturating_sub(1);
@@ -190,6 +206,7 @@ fn only(mut survey: Survey, keys: &[Bytes]) -> Survey {
 /// The work that a plan still needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Remainder {
+    /// The new replicas that have yet to be made.
     copies: usize,
     /// The replicas that have yet to go.
     drops: usize,

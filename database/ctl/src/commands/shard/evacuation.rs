@@ -1,5 +1,10 @@
-//! The part of `synod member remove` that comes before the removal: it asks all that can refuse
-//! the removal, and only then takes the member's shards away.
+//! The part of `synod member remove` that comes before the removal. It makes every check that could
+//! refuse the removal, and only then takes the member's shards away.
+//!
+//! It uses two inquiries. A [`Roll`] has the condition of every member, from which a [`Verdict`]
+//! says whether the cluster can do without one. A divided keyspace also needs a full [`Survey`],
+//! because the one within a roll lacks the keys, sizes and zones from which a [`Proposal`] for new
+//! places of the shards is made. A shard's *rank* is its position in the map.
 
 use std::collections::BTreeSet;
 
@@ -20,12 +25,12 @@ use crate::format::{Answer, Format, Printer};
 const NOT_FOUND: &str = "etcdserver: member not found";
 const TOO_FEW_STARTED: &str = "etcdserver: re-configuration failed due to not enough started members";
 
-/// A removal that nothing refuses.
+/// A removal that has passed all checks.
 #[derive(Debug)]
 pub struct Removal<'s> {
     /// What happens to the member's shards, as sentences; empty if it has none.
     account: String,
-    /// The plan that comes before the removal.
+    /// The plan that comes before the removal; `None` if there is none to send.
     pub proposal: Option<Proposal<'s>>,
 }
 
@@ -38,7 +43,8 @@ pub(crate) struct Preview {
 
 /// Says what a removal would do, or fails as the removal would.
 pub(crate) async fn preview(options: &Options, member: u64) -> Result<Preview, Failure> {
-    // This needs the same user as a removal, and a leader.
+    // The answer is not used. The call needs the same user as a removal, and a leader, so it fails
+    // where a removal would.
     let request = IntentsRequest { serializable: false };
     let send = async |channel| unless_missing(client::shards(channel).intents(request).await);
     Client::new(options)?.call(Repeat::Allowed, send).await?;
@@ -53,20 +59,23 @@ pub(crate) async fn preview(options: &Options, member: u64) -> Result<Preview, F
 }
 
 /// Moves the shards of a member to the others, if its removal would be accepted. So no shard lacks
-/// a copy for a moment. The copies of a member that is down are only planned, as far as there is
-/// room. Returns the change of the intents, for [`take_back`].
+/// a copy, even for a moment. For a member that is down, the new copies are only planned, as far as
+/// there is room, and not awaited. Returns the change of the intents, for [`take_back`].
 pub(crate) async fn evacuate(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
     insist(async || hand_over(options, member).await).await
 }
 
+/// One attempt of [`evacuate`]. It returns an empty request if it has changed no intents.
 async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Failure> {
     let roll = match call_roll(options, member).await {
         Ok(roll) => roll,
         Err(failure) if failure.exit == Exit::Unreachable => return Err(failure),
-        // With users, etcd gives its status to nobody else.
+        // The roll is called without a user, and an etcd with users refuses it. The checks are then
+        // left to the server.
         Err(_) => return Ok(IntendRequest::default()),
     };
-    // In these cases nothing comes before the removal, and the server gives its own answer.
+    // In these cases nothing comes before the removal, and the server gives its own answer. A
+    // server without a shard map is listed with 0 copies.
     let is_etcd = roll.survey.map.copies == 0;
     let is_leaderless = roll.leader.is_none() && !roll.survey.map.divided;
     if is_etcd || is_leaderless || roll.survey.peer(member).is_none() {
@@ -81,7 +90,7 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
     }
     let Some(proposal) = proposal else { return Ok(IntendRequest::default()) };
     if survey.answer(member).is_none() {
-        // If this fails, the removal makes a plan of its own.
+        // If this fails, the cluster chooses new replicas by itself when it removes the member.
         let is_accepted = submit(options, &proposal).await.is_ok();
         return Ok(if is_accepted { proposal.intents() } else { IntendRequest::default() });
     }
@@ -103,6 +112,8 @@ async fn hand_over(options: &Options, member: u64) -> Result<IntendRequest, Fail
     Ok(proposal.intents())
 }
 
+/// The roll, in which the members other than `member` count as sound if only this command cannot
+/// reach them.
 async fn call_roll(options: &Options, member: u64) -> Result<Roll, Failure> {
     let mut roll = Roll::call(options).await?;
     roll.trust_the_cluster(member);
@@ -118,7 +129,7 @@ async fn survey_if_divided(options: &Options, roll: &Roll) -> Result<Option<Surv
 }
 
 impl<'s> Removal<'s> {
-    /// Asks all that can refuse the removal, and changes nothing.
+    /// Makes every check that could refuse the removal, and plans the moves. It sends nothing.
     pub fn plan(roll: &Roll, survey: &'s Survey, member: u64) -> Result<Self, Failure> {
         if survey.peer(member).is_none() {
             return Err(Failure::refused(NOT_FOUND));
@@ -134,6 +145,7 @@ impl<'s> Removal<'s> {
         let is_running = survey.answer(member).is_some();
         let mut proposal = Proposal::new(survey);
         proposal.assessment = roll.outlook.assessment.clone().unwrap_or_default();
+        // For a member that is down, shards move for copies and room, but not for zones or balance.
         proposal.last_aim = if is_running { Aim::Balance } else { Aim::RoomAtPeak };
         let planned = proposal.empty(member, roll.leader).and_then(|()| proposal.check());
         if is_running {
@@ -163,7 +175,8 @@ impl<'s> Removal<'s> {
     }
 }
 
-/// Fails with the errors of etcd, which scripts may expect. A note gives the reason.
+/// Checks that a leader and a majority of the voters would be left. It fails with the errors of
+/// etcd, which scripts may expect, and a note gives the reason.
 fn check_votes(roll: &Roll, member: u64) -> Result<(), Failure> {
     let left = Vec::from_iter(roll.voters.iter().filter(|id| **id != member));
     let started = left.iter().filter_map(|id| roll.survey.peer(**id));
@@ -179,6 +192,8 @@ fn check_votes(roll: &Roll, member: u64) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Checks that each shard would keep a sound copy. If the shards move first, `targets` has the
+/// members that shall hold each, and a majority of these must work.
 fn check_copies(roll: &Roll, member: u64, targets: Option<&[BTreeSet<u64>]>) -> Result<(), Failure> {
     let verdict = Verdict::on_removal(roll, member, targets);
     if verdict.is_yes() {
@@ -204,7 +219,7 @@ fn check_outcome(roll: &Roll, member: u64, proposal: &Proposal<'_>) -> Result<()
     check_copies(roll, member, None)
 }
 
-/// The shards that a member holds or shall hold.
+/// The ranks of the shards that a member holds or shall hold.
 fn ranks_of(survey: &Survey, member: u64) -> Vec<usize> {
     let shards = survey.map.shards.iter().enumerate();
     shards

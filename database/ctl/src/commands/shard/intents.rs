@@ -32,6 +32,7 @@ impl Members {
         self.zone.is_some()
     }
 
+    /// The ids of the named members, and of those in the zone.
     pub fn find(&self, survey: &Survey) -> Result<Vec<u64>, Failure> {
         let mut ids = self.members.iter().map(|name| survey.find(name)).collect::<Result<Vec<_>, _>>()?;
         let Some(zone) = &self.zone else { return Ok(ids) };
@@ -54,7 +55,8 @@ pub fn parse_absence(text: &str) -> Result<Duration, String> {
     Ok(time)
 }
 
-/// A change of the intents, with the sentences that say what it means.
+/// A change of the intents, with the sentences that say what it means. An empty request changes
+/// nothing.
 #[derive(Debug, Default)]
 pub struct Announcement {
     pub request: IntendRequest,
@@ -64,6 +66,8 @@ pub struct Announcement {
 }
 
 impl Announcement {
+    /// Announces that members may be down for `time`. It warns if, by the members' condition in
+    /// `roll`, the cluster cannot do without them yet.
     pub fn away(roll: &Roll, ids: &[u64], time: Duration) -> Announcement {
         let mut announcement = Announcement::default();
         let is_divided = roll.survey.map.divided;
@@ -93,6 +97,7 @@ impl Announcement {
         announcement
     }
 
+    /// Ends the absence of members, and their leaving.
     pub fn back(survey: &Survey, ids: &[u64]) -> Announcement {
         let names = survey.names(ids);
         let text =
@@ -103,7 +108,8 @@ impl Announcement {
         )
     }
 
-    /// Without `ranks`, it is about all shards.
+    /// Unpins the shards at these positions of the map, and their first keys. An empty `ranks`
+    /// stands for all shards.
     pub fn unpin(survey: &Survey, ranks: &[usize]) -> Announcement {
         let IntentList { boundaries, pinned, .. } = &survey.intents;
         let shards = &survey.map.shards;
@@ -123,6 +129,7 @@ impl Announcement {
         )
     }
 
+    /// An announcement that removes these intents.
     fn ending(intents: IntentList, text: String) -> Announcement {
         let request = IntendRequest { removed: Some(intents), ..IntendRequest::default() };
         Announcement { request, text, may_stop: None }

@@ -1,4 +1,8 @@
 //! The output of `synod shard list`: a table of the shards and one of the members, or JSON.
+//!
+//! A [`Survey`] has the shard map and each member's own answer. A shard's *rank* is its position in
+//! the map, from 0; users count from 1. Its *replicas* hold it, and its *target* are the members
+//! that shall: *receivers* are only in the target, and *leavers* only among the replicas.
 
 use synod_cli_support::Failure;
 use synod_client::json::{self, Object};
@@ -11,7 +15,7 @@ use crate::format::{Answer, Format, Printer};
 
 /// Version of the JSON document. It changes when a field changes its meaning.
 const SCHEMA: &str = "synod.shards/1";
-/// From this share of its quota on, a member is remarked on.
+/// A member gets a note when it has used this percentage of its quota.
 const FULL_PERCENT: u64 = 95;
 const WHOLE: &str = "The keyspace is not divided: every member holds all keys.";
 
@@ -46,6 +50,7 @@ fn shard_table(survey: &Survey, is_hexadecimal: bool) -> Table {
 
 fn shard_row(survey: &Survey, rank: usize, is_hexadecimal: bool) -> Vec<String> {
     let shard = &survey.map.shards[rank];
+    // The first shard begins at the empty key, which has no hexadecimal digits.
     let start = if is_hexadecimal && rank > 0 {
         shard.start.iter().map(|byte| format!("\\x{byte:02x}")).collect()
     } else {
@@ -114,6 +119,7 @@ fn member_note(survey: &Survey, peer: &Peer) -> String {
 /// Such as `97 % full`, for a member that is at or near its quota.
 fn fullness(survey: &Survey, id: u64) -> Option<String> {
     let own = survey.answer(id)?;
+    // A member without a quota reports 0, for which the division gives `None`.
     let share = own.store_bytes.saturating_mul(100).checked_div(own.quota_bytes)?;
     (share >= FULL_PERCENT).then(|| format!("{share} % full"))
 }
@@ -124,6 +130,7 @@ fn share(survey: &Survey, id: u64) -> (usize, u64) {
     (held.clone().count(), held.filter_map(|rank| survey.figures(rank)).map(|of| of.bytes).sum())
 }
 
+/// The note on what an operator has pinned of a shard; empty if nothing.
 fn pin(survey: &Survey, rank: usize) -> &'static str {
     match &survey.map.shards[rank].start {
         start if survey.intents.pinned.contains(start) => "pinned",

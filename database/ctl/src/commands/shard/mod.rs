@@ -3,6 +3,10 @@
 //! Each command begins with a [`Survey`] of all members. A change then makes a `Proposal`, says
 //! what it means, and sends it as one plan. The cluster carries the plan out by itself, and the
 //! command only watches.
+//!
+//! A survey has the shard map and each member's own figures. Users name a shard by its number, from
+//! 1, and the code by its *rank*, from 0. The commands `away`, `back` and `unpin` make no plan, and
+//! only change the operators' intents.
 
 mod abandon;
 mod carry_out;
@@ -319,8 +323,9 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             let ranks: Result<Vec<usize>, _> = shards.iter().map(|shard| survey.rank(*shard)).collect();
             Ok(Announcement::unpin(survey, &ranks?))
         })),
-        // The other commands name shards by numbers, which another plan may change. JSON has one
-        // plan.
+        // These commands plan again if another plan comes first. `merge` and `move` must not,
+        // because they name shards by numbers, which that plan may have changed. Neither must a
+        // command with JSON output, which is a single plan.
         Action::Rebalance { manner, .. } | Action::Split { manner, .. } | Action::Copies { manner, .. }
             if context.printer().format != Format::Json =>
         {
@@ -334,6 +339,7 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
     }
 }
 
+/// Sends the change of the intents that `make` derives from a survey, and prints what it means.
 async fn announce(
     context: &Context,
     options: &Options,
@@ -348,6 +354,7 @@ async fn announce(
     context.printer().finish(&announcement)
 }
 
+/// Sets the planner's mode, or with `None` only reads it, and prints what the mode means.
 async fn auto(context: &Context, options: &Options, mode: Option<Mode>) -> Result<Exit, Failure> {
     let client = Client::new(options)?;
     let mut printer = context.printer();
@@ -406,6 +413,7 @@ async fn abandon(
     Ok(Exit::Fine)
 }
 
+/// Gives the error of a server that is too old for a call a text that says what to do.
 fn name_missing_method(status: tonic::Status) -> tonic::Status {
     match status.code() {
         tonic::Code::Unimplemented => {
@@ -415,6 +423,7 @@ fn name_missing_method(status: tonic::Status) -> tonic::Status {
     }
 }
 
+/// Runs a command that makes a plan: proposes it, asks for confirmation, sends it, and waits.
 async fn change(
     context: &Context,
     options: &Options,
@@ -434,6 +443,7 @@ async fn change(
     if is_change && !manner.yes {
         confirm()?;
     }
+    // Even a proposal that leaves the map as it is may change intents, or have moves to wait for.
     let planned = submit(options, &proposal).await?;
     if !is_change && proposal.awaited().is_empty() {
         return Ok(Exit::Fine);
@@ -446,11 +456,13 @@ async fn change(
     }
     let took = match finish(options, planned, &proposal, manner.patience.unwrap_or(PATIENCE)).await {
         Ok(took) => took,
-        // The first step of a merge has pinned shards for the second.
+        // The merge has failed for good. Its first step has pinned shards for the second, which is
+        // undone here.
         Err(failure) if failure.exit == Exit::Bad && proposal.then_merge.is_some() => {
             take_back(options, proposal.intents()).await;
             return Err(failure);
         }
+        // The move may still finish, but nobody would take the second step.
         Err(failure) if proposal.then_merge.is_some() => {
             let message = failure.message.map(|text| format!("{text} {NOT_MERGED}"));
             return Err(Failure { message, ..failure });
@@ -463,7 +475,9 @@ async fn change(
     Ok(Exit::Fine)
 }
 
-/// Waits until a plan is carried out, and then takes the second step of a merge. Returns the time.
+/// Waits until a plan is carried out, and returns the time that this took. A merge of shards at
+/// different members has a second step, which is taken then: the first has only moved one shard to
+/// the other's members. `planned` is the result of `submit`.
 async fn finish(
     options: &Options,
     planned: u64,
@@ -485,6 +499,7 @@ async fn finish(
 const GOES_ON: &str = "The members go on by themselves; `synod shard list` shows their progress.";
 const NOT_MERGED: &str = "Repeat this command when the shard has moved, to merge the two.";
 
+/// The proposal for a command that makes a plan.
 async fn propose<'s>(
     options: &Options,
     survey: &'s Survey,
@@ -533,7 +548,9 @@ async fn assessment(options: &Options, survey: &Survey, leader: Option<u64>) -> 
     summary.outlook?.assessment
 }
 
-/// Cuts the shards that are too large for an even spread, at keys that a holder of each names.
+/// Cuts the shards that are too large for an even spread over this number of `members`. A holder of
+/// each such shard supplies sample keys that divide its bytes evenly, and the cuts are chosen among
+/// them.
 async fn cut_large_shards(
     options: &Options,
     proposal: &mut Proposal<'_>,
@@ -556,7 +573,7 @@ async fn cut_large_shards(
         let send = async |channel: client::Channel| {
             let sample = client::shards(channel.clone()).sample(request.clone()).await;
             match sample {
-                // An earlier version has only cuts, which misjudge large values.
+                // An earlier version has only the call `Cut`, which misjudges large values.
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     client::shards(channel).cut(request.clone()).await
                 }

@@ -1,4 +1,12 @@
-//! A plan in the making: the changes that the commands ask for, their checks, and their account.
+//! A plan in the making: the changes that the commands of `synod shard` ask for, their checks, and
+//! their *account*, the sentences that tell the user what will be done.
+//!
+//! A [`Proposal`] begins as a copy of the shard map in a [`Survey`], and a command edits it.
+//! [`Proposal::request`] and [`Proposal::intents`] then give what is sent to the cluster.
+//!
+//! A shard's *replicas* are the members that hold it, and its *target* those that shall. Its *rank*
+//! is its position in the list of shards, from 0; users count from 1. Members are given by their
+//! ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +33,7 @@ earlier versions of Synod cannot run this cluster.";
 pub struct Planned {
     pub start: Bytes,
     pub bytes: u64,
+    /// Its changes per second.
     changes: u64,
     /// The members that hold its keys now.
     replicas: BTreeSet<u64>,
@@ -35,9 +44,11 @@ pub struct Planned {
 #[derive(Debug)]
 pub struct Proposal<'s> {
     pub survey: &'s Survey,
+    /// The number of replicas that each shard shall have.
     pub copies: u32,
     pub shards: Vec<Planned>,
-    /// The start of a shard that joins the one before it, once this plan has been carried out.
+    /// For a merge in two steps, the first key of the shard that joins the one before it, once this
+    /// plan has brought both to the same members.
     pub then_merge: Option<Bytes>,
     /// The sentences that say what will be done.
     lines: Vec<String>,
@@ -51,13 +62,15 @@ pub struct Proposal<'s> {
     may_unpin: bool,
     /// The least important aim for which shards move.
     pub last_aim: Aim,
-    /// What only the leader knows about the members.
+    /// What only the leader knows about the members: their room, and which are unreliable. It is
+    /// empty unless the caller sets it.
     pub assessment: Assessment,
 }
 
 impl<'s> Proposal<'s> {
     /// The plan that changes nothing.
     pub fn new(survey: &'s Survey) -> Self {
+        // The map may still list members that were removed.
         let current = |ids: &[u64]| -> BTreeSet<u64> {
             ids.iter().copied().filter(|id| survey.peer(*id).is_some()).collect()
         };
@@ -115,7 +128,8 @@ impl<'s> Proposal<'s> {
         self.may_unpin = true;
     }
 
-    /// The members that may hold shards.
+    /// The members that may hold shards. The list is empty if the keyspace shall stay whole,
+    /// because every member would get every shard anyway.
     pub fn choose_members(&mut self) -> Result<Vec<u64>, Failure> {
         let members = self.available()?;
         let stays_whole = !self.survey.map.divided && self.leaving.is_empty();
@@ -158,6 +172,8 @@ impl<'s> Proposal<'s> {
         self.shards.iter().all(|shard| !shard.target.contains(&member))
     }
 
+    /// The members that may take the shards of `leaver`. It fails if they are too few for the
+    /// copies.
     fn choose_heirs(&mut self, leaver: u64) -> Result<Vec<u64>, Failure> {
         let survey = self.survey;
         let heirs = self.available()?;
@@ -178,7 +194,8 @@ impl<'s> Proposal<'s> {
         )))
     }
 
-    /// The facts and the wishes from which the targets follow.
+    /// The input for the placement of the shards, which the leader uses too. A `leader` gets fewer
+    /// bytes than the others.
     fn rebalance(&self, leader: Option<u64>) -> Rebalance {
         let Proposal { survey, assessment, .. } = self;
         let candidates = survey.peers.iter().map(|peer| {
@@ -201,6 +218,7 @@ impl<'s> Proposal<'s> {
         }
     }
 
+    /// The facts about a member that the placement needs. A quota of 0 is no limit.
     fn member(&self, id: u64) -> Member {
         Member {
             zone: self.survey.zone(id).to_owned(),
@@ -255,7 +273,8 @@ impl<'s> Proposal<'s> {
         self.shards.splice(rank..=rank, pieces);
     }
 
-    /// Spreads the shards over members. Without any, the targets stay.
+    /// Gives the shards new targets, spread over the `members` that may hold shards. If that list
+    /// is empty, the targets stay.
     pub fn spread(&mut self, members: &[u64], leader: Option<u64>) -> Result<(), Failure> {
         if members.is_empty() {
             return Ok(());
@@ -273,9 +292,12 @@ impl<'s> Proposal<'s> {
         let rebalance = self.rebalance(leader);
         let targets = rebalance.targets(pieces.collect()).map_err(|refusal| self.explain(refusal))?;
 
+        // The ranks of the shards that keep their targets, because no replica is up to copy from.
         let mut stranded = Vec::new();
         for (rank, (shard, target)) in self.shards.iter_mut().zip(targets).enumerate() {
             if shard.replicas.iter().any(|id| survey.is_up(*id)) || shard.target.is_empty() {
+                // Whether a member loses the shard although it may hold shards, which goes against
+                // a pin.
                 let is_undone = |id: &u64| members.contains(id) && !target.contains(&NodeId(*id));
                 if shard.is_pinned && self.may_unpin && shard.target.iter().any(is_undone) {
                     self.lines.push(format!("Shard {} is unpinned, because it has to move.", rank + 1));
@@ -337,6 +359,8 @@ impl<'s> Proposal<'s> {
         })
     }
 
+    /// Adds the result of a spread to the account. `zones` has the zone of each member that may
+    /// hold shards, or an empty name if it has none.
     fn describe_spread(&mut self, zones: &BTreeMap<NodeId, String>) {
         let shares = || zones.keys().map(|member| self.share(member.0));
         let least = size(shares().min().unwrap_or(0));
@@ -345,6 +369,7 @@ impl<'s> Proposal<'s> {
         let total = size(self.shards.iter().map(|shard| shard.bytes).sum());
         let copies = zones.len().min(self.copies as usize);
         let named: BTreeSet<&String> = zones.values().filter(|zone| !zone.is_empty()).collect();
+        // A member without a zone counts as a zone of its own.
         let places = named.len() + zones.values().filter(|zone| zone.is_empty()).count();
         let in_zones =
             if named.is_empty() { String::new() } else { format!(" in {}", counted(places, "zone")) };
@@ -365,6 +390,7 @@ impl<'s> Proposal<'s> {
         }
     }
 
+    /// Begins a new shard at each key, and pins these boundaries.
     pub fn split(&mut self, keys: BTreeSet<Bytes>) -> Result<(), Failure> {
         if keys.contains(&Bytes::new()) {
             return Err(Failure::usage("expected a key that is not empty: the first shard begins there"));
@@ -382,6 +408,7 @@ impl<'s> Proposal<'s> {
             )));
         }
 
+        // A split moves nothing, so the command waits for no shard.
         self.focus = Some(Vec::new());
         self.boundaries = keys.iter().cloned().collect();
         for key in keys {
@@ -414,6 +441,7 @@ impl<'s> Proposal<'s> {
             )));
         };
         self.focus = Some(vec![one.start.clone(), next.start.clone()]);
+        // The smaller shard moves to the members of the larger one.
         let (moved, other) = if one.bytes < next.bytes { (rank, rank + 1) } else { (rank + 1, rank) };
         let target = self.shards[other].target.clone();
         let bytes = one.bytes + next.bytes;
@@ -437,8 +465,8 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
-    /// Asks all that could keep the shard `moved` from joining the other one once it has moved
-    /// there.
+    /// Checks beforehand that the shard with the rank `moved` can move to the members of `other`,
+    /// and join it there.
     fn check_merge(&self, moved: usize, other: usize) -> Result<(), Failure> {
         let survey = self.survey;
         let running = |ids: &BTreeSet<u64>| ids.iter().filter(|id| survey.is_up(**id)).count();
@@ -477,7 +505,8 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
-    /// The second step of a merge; see [`Proposal::then_merge`].
+    /// The second step of a merge; see [`Proposal::then_merge`]. It changes nothing if no shard
+    /// begins at `start` any more.
     pub fn finish_merge(survey: &'s Survey, start: &Bytes) -> Result<Self, Failure> {
         let mut proposal = Proposal::new(survey);
         // With the first shard skipped, a position is the rank of the shard before.
@@ -490,6 +519,7 @@ impl<'s> Proposal<'s> {
         Ok(proposal)
     }
 
+    /// Moves one replica of a shard to another member, and pins the shard.
     pub fn move_copy(&mut self, rank: usize, from: u64, to: u64) -> Result<(), Failure> {
         self.focus = Some(vec![self.shards[rank].start.clone()]);
         self.check_move(rank, from, to)?;
@@ -542,7 +572,7 @@ impl<'s> Proposal<'s> {
         self.shards.iter().filter(|shard| shard.target.contains(&id)).map(|shard| shard.bytes).sum()
     }
 
-    /// The shards that a member will have to copy.
+    /// The shards that a member shall hold and does not yet, so that it has to copy them.
     fn incoming(&self, id: u64) -> impl Iterator<Item = &Planned> {
         self.shards.iter().filter(move |shard| shard.target.contains(&id) && !shard.replicas.contains(&id))
     }
@@ -553,6 +583,7 @@ impl<'s> Proposal<'s> {
         for peer in &self.survey.peers {
             let id = peer.member.id;
             let name = self.survey.name(peer.member.id);
+            // Whether this proposal adds the member to the shard's target, and no earlier plan has.
             let is_new = |shard: &Planned| {
                 let rank = before.partition_point(|former| former.start <= shard.start).saturating_sub(1);
                 !before[rank].target.contains(&id)
@@ -587,7 +618,8 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
-    /// The first keys of the shards that the command waits for: its own, if they can move.
+    /// The first keys of the shards that the command waits for: those in its focus that have to
+    /// move. Without a focus, they are all that have to move and have a running replica.
     pub fn awaited(&self) -> Vec<Bytes> {
         let is_awaited = |shard: &&Planned| {
             shard.target != shard.replicas
@@ -600,6 +632,7 @@ impl<'s> Proposal<'s> {
     }
 
     /// Fails if the planner has taken a move back, as it does when the receiver fills up or fails.
+    /// `now` is the survey at the end of the wait.
     pub fn check_outcome(&self, now: &Survey) -> Result<(), Failure> {
         let awaited = BTreeSet::from_iter(self.awaited());
         for (rank, found) in now.map.shards.iter().enumerate() {
@@ -607,6 +640,8 @@ impl<'s> Proposal<'s> {
                 self.shards.partition_point(|shard| shard.start <= found.start).saturating_sub(1);
             let planned = &self.shards[planned_rank];
             let mut receivers = planned.target.difference(&planned.replicas);
+            // Only a command with a focus insists on its receivers. For the others, any member will
+            // do.
             let lacks_receiver = self.focus.is_some() && receivers.any(|id| !found.target.contains(id));
             let is_leaver = |id: &u64| self.leaving.contains(id) && !planned.target.contains(id);
             let is_undone = found.target.len() < planned.target.len()
@@ -623,6 +658,7 @@ impl<'s> Proposal<'s> {
         Ok(())
     }
 
+    /// Whether the boundaries, the targets or the number of copies differ from the cluster's map.
     pub fn is_change(&self) -> bool {
         let before =
             self.survey.map.shards.iter().map(|shard| (&shard.start, shard.target.iter().copied().collect()));
@@ -630,6 +666,7 @@ impl<'s> Proposal<'s> {
         self.copies != self.survey.map.copies || !after.eq(before)
     }
 
+    /// Whether this plan divides a keyspace that is whole.
     fn divides(&self) -> bool {
         !self.survey.map.divided && self.shards.iter().any(|shard| shard.target != shard.replicas)
     }
@@ -687,9 +724,10 @@ impl<'s> Proposal<'s> {
         IntendRequest { plan: None, removed: unless_empty(removed), added: unless_empty(added) }
     }
 
+    /// The plan as it is sent. With `after`, the cluster refuses it if another plan has come first.
     pub fn request(&self) -> PlanRequest {
-        // An empty target stands for all members, so a member that is added meanwhile cannot
-        // divide the keyspace by accident.
+        // While the keyspace stays whole, the targets are sent empty, which stands for all members.
+        // So a member that is added meanwhile cannot divide the keyspace by accident.
         let names_members = self.survey.map.divided || self.divides();
         let shard = |shard: &Planned| PlannedShard {
             start: shard.start.clone(),

@@ -1,4 +1,7 @@
 //! Asks every member how it is, in a way that needs neither a leader nor a user.
+//!
+//! The result is a [`Roll`], as of a roll call: the members, the shard map, and a [`Trouble`] for
+//! each member that the cluster cannot count on. `verdict.rs` draws the conclusions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -14,20 +17,24 @@ use synod_client::{self as client, Client, Options, Repeat, Summary};
 /// A member is behind if it needs longer to apply what was committed when it was first asked.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
-/// The prefixes of the errors with which a member reports a fault of its own. Damage is a stall.
+/// The prefixes of the errors with which a member reports a fault of its own. Damage is reported as
+/// a stall.
 const AILMENTS: [&str; 2] = ["stalled: ", "recovering:"];
 
 /// Why the cluster cannot count on a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
+    /// It does not answer this command.
     Silent,
     /// It is damaged, stalled or recovering, as this error of its status says.
     Ailing(String),
+    /// It has the alarm `CORRUPT`.
     Corrupt,
     /// It does not follow the leader.
     CutOff,
+    /// It has not applied the committed entries within `CATCH_UP_TIME`.
     Behind,
-    /// Its log may stall it at any moment.
+    /// Its disk is nearly full, so its log may stall it at any moment.
     DiskFull,
 }
 
@@ -37,9 +44,12 @@ pub struct Roll {
     /// The members, the shards and the announced absences. It has no keys, sizes or zones.
     pub survey: Survey,
     pub voters: BTreeSet<u64>,
+    /// The leader in the newest term for which a member names one.
     pub leader: Option<u64>,
+    /// The members that have a trouble, by id.
     pub troubles: BTreeMap<u64, Trouble>,
-    /// The leader's view, or another member's if it does not answer. A whole keyspace has none.
+    /// The leader's view of the shards and members, or another member's if the leader does not
+    /// answer. It is empty for a whole keyspace.
     pub outlook: Outlook,
 }
 
@@ -60,9 +70,11 @@ impl Roll {
     pub async fn call(options: &Options) -> Result<Roll, Failure> {
         // A login would need a leader.
         let options = &Options { user: None, ..options.clone() };
+        // No commit index is known yet, so the first answer waits for no entry.
         let first = ask(&Client::new(options)?, 0).await?;
-        // A member that is down is an answer too.
+        // A member that is down is not dialled again and again: its silence is an answer too.
         let options = &Options { waits_for_server: false, ..options.clone() };
+        // The id of the member that has given the first answer.
         let endpoint = first.summary.status.header.map(|header| header.member_id);
         let mut list = first.summary.list.map_err(|status| client::failure_of(&status))?;
         let mut answers = ask_each(options, &list.members, first.summary.status.raft_index).await;
@@ -81,9 +93,12 @@ impl Roll {
             }
         }
 
+        // Some members are asked once more: above all those below `committed`, which may have
+        // risen.
         let again = list.members.iter().zip(answers).map(async |(member, answer)| match answer {
             Ok(late) if late.applied_index() < committed => ask_member(options, member, committed).await,
-            // Only the endpoint may be within reach, as with a forwarded port.
+            // The member may be within reach at the endpoint, but not at its advertised URLs, as
+            // with a forwarded port.
             Err(_) if endpoint == Some(member.id) => ask_at(Client::new(options), member, committed).await,
             answer => answer,
         });
@@ -91,6 +106,8 @@ impl Roll {
         Ok(Roll::of(list.members.into_iter().zip(answers).collect(), &list.observers, first.map, committed))
     }
 
+    /// The roll for each member's answers. `map` is the endpoint's shard map, and `committed` the
+    /// log index that every member should have applied.
     fn of(
         members: Vec<(Member, Result<Answers, String>)>,
         observers: &[u64],
@@ -130,14 +147,16 @@ impl Roll {
         Roll { survey, voters, leader, troubles, outlook }
     }
 
-    /// Takes the members for sound that only this command does not reach, except for one.
+    /// Drops the trouble of the members that only this command cannot reach, since the cluster is
+    /// in touch with them. The member `except` keeps its trouble.
     pub fn trust_the_cluster(&mut self, except: u64) {
         let mut trusted = self.out_of_reach();
         trusted.retain(|id| *id != except);
         if !trusted.is_empty() && self.survey.map.divided {
-            // The map does not say whether a member without shards is in touch. No shard moves
-            // while a member is out of reach, so the leader's own count of the votes is early
-            // enough.
+            // The map does not say whether a member without shards is in touch, so such members are
+            // trusted too. If that is wrong, the leader refuses the removal when it counts the
+            // votes. That is early enough, because no shard is moved while a member is out of
+            // reach.
             let shards = &self.survey.map.shards;
             let has_shards = |id: &u64| {
                 shards.iter().any(|shard| shard.replicas.contains(id) || shard.target.contains(id))
@@ -197,7 +216,7 @@ async fn ask_each(options: &Options, members: &[Member], committed: u64) -> Vec<
     join_all(members.iter().map(|member| ask_member(options, member, committed))).await
 }
 
-/// The error is a text for the user.
+/// Asks a member at its advertised URLs. The error is a text for the user.
 async fn ask_member(options: &Options, member: &Member, committed: u64) -> Result<Answers, String> {
     if member.client_ur_ls.is_empty() {
         return Err("not started yet".to_owned());
@@ -215,7 +234,8 @@ async fn ask_at(client: Result<Client, Failure>, member: &Member, committed: u64
     Ok(answers)
 }
 
-/// Gives the server a little time to apply the entry `committed`.
+/// Asks a server for its summary and its shard map. The server gets a little time to apply the
+/// entry `committed`; after that, its answer is returned even if it has not.
 async fn ask(client: &Client, committed: u64) -> Result<Answers, Failure> {
     let began = Instant::now();
     let mut summary = client.call(Repeat::Allowed, Summary::ask).await?;
@@ -231,6 +251,7 @@ async fn ask(client: &Client, committed: u64) -> Result<Answers, Failure> {
         // Without an outlook the keyspace is whole. A learner refuses the call.
         Err(_) => None,
     };
+    // The stand-in for a missing map: one shard, undivided, with 0 for the number of copies.
     let whole = || ListResponse { shards: vec![Shard::default()], ..ListResponse::default() };
     Ok(Answers { summary, map: map.unwrap_or_else(whole) })
 }

@@ -3,6 +3,10 @@
 //! A cluster needs two kinds of majorities: one of the voters, and one of the replicas of each
 //! shard. Only a member that answers, has caught up, and has neither damage nor a full disk counts
 //! for either.
+//!
+//! The facts come from a [`Roll`], which has the shard map and the [`Trouble`] of each member that
+//! has one. A shard's *rank* is its position in the map, and its *target* are the members that
+//! shall hold it.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +24,13 @@ const SCHEMA: &str = "synod.stop/1";
 #[derive(Debug)]
 pub struct Verdict<'r> {
     roll: &'r Roll,
+    /// The ids of the members that would stop or be removed.
     gone: BTreeSet<u64>,
-    /// The voters that the cluster would have, and those of them that would work.
+    /// The number of voters that the cluster would have.
     voters: usize,
+    /// The number of those that would work.
     voters_left: usize,
+    /// Whether these would be less than a majority.
     pub lacks_votes: bool,
     /// The ranks of the shards that would take no changes.
     pub stopped: Vec<usize>,
@@ -53,7 +60,8 @@ impl<'r> Verdict<'r> {
     pub fn on_removal(roll: &'r Roll, member: u64, targets: Option<&[BTreeSet<u64>]>) -> Self {
         let mut verdict = Verdict::new(roll, [member].into());
         let trouble = roll.troubles.get(&member);
-        // The removal of a member that does not work costs no majority, and may be the cure.
+        // The removal of a member that does not work costs no majority, and may be the cure. It is
+        // then enough that a majority of the other voters answers at all.
         let is_loss = trouble.is_none();
         if roll.voters.contains(&member) {
             let voters = &roll.voters - &verdict.gone;
@@ -70,6 +78,8 @@ impl<'r> Verdict<'r> {
             return verdict;
         }
 
+        // If the shards move first, the member's own copies can be copied from, so no other replica
+        // needs a sound one.
         let is_source = targets.is_some() && !trouble.is_some_and(Trouble::affects_keys);
         for (rank, shard) in survey.map.shards.iter().enumerate() {
             if !shard.replicas.contains(&member) {
@@ -100,6 +110,7 @@ impl<'r> Verdict<'r> {
         }
     }
 
+    /// Sets the figures about votes. `counts` says whether a voter would work.
     fn count_votes(&mut self, voters: BTreeSet<u64>, counts: fn(&Self, u64) -> bool) {
         self.voters = voters.len();
         self.voters_left = voters.into_iter().filter(|id| counts(self, *id)).count();
@@ -110,7 +121,8 @@ impl<'r> Verdict<'r> {
         self.roll.troubles.get(&id) != Some(&Trouble::Silent)
     }
 
-    /// A member that is announced as away may stop at any moment.
+    /// Whether a member can be counted on for a majority. One that is announced as away cannot,
+    /// because it may stop at any moment.
     fn stays(&self, id: u64) -> bool {
         let Roll { survey, troubles, .. } = self.roll;
         survey.peer(id).is_some()
@@ -119,6 +131,8 @@ impl<'r> Verdict<'r> {
             && survey.away_seconds(id).is_none()
     }
 
+    /// Whether a holder of a shard would still have a sound copy of it. Unlike for a majority, it
+    /// may be behind, cut off or away, or have a full disk.
     fn keeps_copy(&self, rank: usize, id: u64) -> bool {
         self.roll.survey.peer(id).is_some()
             && !self.gone.contains(&id)
@@ -134,6 +148,7 @@ impl<'r> Verdict<'r> {
             && survey.shard_at(id, rank).is_some_and(|own| !own.held)
     }
 
+    /// Whether most of these `members` would be able to take the changes of a shard.
     fn has_majority(&self, rank: usize, members: &[u64]) -> bool {
         let left = members.iter().filter(|id| self.stays(**id) && !self.lacks(rank, **id));
         left.count() >= majority(members.len())
@@ -144,7 +159,8 @@ impl<'r> Verdict<'r> {
         self.roll.leader.is_some() && !self.lacks_votes && self.stopped.is_empty() && self.bare.is_empty()
     }
 
-    /// What would be lacking, and which other members do not count. The first letter is small.
+    /// What would be lacking, and which other members do not count. It begins in lower case, to
+    /// follow a colon.
     pub fn reason(&self) -> String {
         let mut lacks = self.lacks_of_consensus();
         if !self.stopped.is_empty() {
@@ -162,6 +178,7 @@ impl<'r> Verdict<'r> {
         self.explain(&self.lacks_of_consensus())
     }
 
+    /// The clauses that say what Raft would lack: a leader, or votes.
     fn lacks_of_consensus(&self) -> Vec<String> {
         let mut lacks = Vec::new();
         if self.roll.leader.is_none() {
@@ -173,6 +190,7 @@ impl<'r> Verdict<'r> {
         lacks
     }
 
+    /// Joins the clauses, and adds a sentence for each other member that does not count.
     fn explain(&self, lacks: &[String]) -> String {
         let mut text = lacks.join("; ") + ".";
         for (id, excuse) in self.uncounted() {

@@ -8,7 +8,7 @@ use synod_client::moment::Moment;
 use crate::commands::get::LookUp;
 
 /// Parses a comparison. The operator may be surrounded by spaces, the operand is always quoted, and
-/// a lease is hexadecimal.
+/// a lease is hexadecimal. `at` turns an operand that is a time into a revision.
 pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
     let malformed = |problem: &str| format!("malformed comparison: {line} ({problem})");
     let (target, rest) =
@@ -34,7 +34,8 @@ pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
 
     let revision = |text: &[u8]| match String::from_utf8_lossy(text).parse()? {
         Moment::Revision(revision) => Ok(revision),
-        // A change was made before a time if it is below the first revision after that time.
+        // A change was made before a time if it is below the first revision after that time. So `<`
+        // takes that revision, and the other operators the newest one at the time.
         time => {
             at(time, result == CompareResult::Less).map_err(|failure| failure.message.unwrap_or_default())
         }
@@ -50,6 +51,8 @@ pub fn parse(line: &str, at: LookUp<'_>) -> Result<Compare, String> {
     })
 }
 
+/// The field that the word `target` names, and the operand in that field's type. `revision` parses
+/// a revision or a time.
 fn operand_of(
     target: &str,
     operand: Vec<u8>,

@@ -70,8 +70,10 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             note!("{section}");
         }
     };
+    // A time in the script is turned into a revision by asking the cluster.
     let at = |moment, is_first| super::get::look_up(&client, moment, is_first);
     let request = script::read(std::io::stdin().lock(), prompt, &at).map_err(Failure::usage)?;
+    // `Forbidden`: if the answer is lost, a second attempt could take effect twice.
     let answer = block_on(call!(client, Forbidden, kv.txn(request)))?;
     printer.finish(&answer)
 }

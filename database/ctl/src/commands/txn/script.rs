@@ -1,4 +1,5 @@
-//! Parses a transaction's script.
+//! Parses the script of `synod txn`. It has three sections, each ended by an empty line: the
+//! comparisons, the requests if all of them hold, and the requests otherwise.
 
 use std::io::BufRead;
 
@@ -13,7 +14,8 @@ use crate::commands::{del, get, put};
 /// The largest script, in bytes: more than any server accepts by default.
 const SCRIPT_BYTES_MAX: u64 = 64 << 20;
 
-/// Reads a script. `begin` is called with a prompt before each section. Errors name the line.
+/// Reads a script. `begin` is called with a prompt before each section, and `at` turns times into
+/// revisions. Errors name the line.
 pub fn read(
     input: impl BufRead,
     mut begin: impl FnMut(&str),
@@ -31,6 +33,7 @@ pub fn read(
 
 struct Lines<R> {
     input: std::io::Take<R>,
+    /// The number of the last line that was read, from 1.
     number: usize,
 }
 
@@ -47,6 +50,7 @@ impl<R: BufRead> Lines<R> {
             let number = self.number;
             let mut line = String::new();
             self.input.read_line(&mut line).map_err(|error| format!("line {number}: {error}"))?;
+            // The input has ended, or the limit on its size has cut it off.
             if !line.ends_with('\n') {
                 return Err(match self.input.limit() {
                     0 => format!("the script is larger than {SCRIPT_BYTES_MAX} bytes"),
@@ -87,6 +91,7 @@ fn parse_request(line: &str, at: get::LookUp<'_>) -> Result<RequestOp, String> {
         let text = error.render().to_string();
         malformed(text.lines().next().unwrap_or_default().trim_start_matches("error: "))
     })?;
+    // Standard input has the script, so a put cannot read its value from there.
     let no_value = || Err(Failure::usage("put needs a value here"));
     let request = match parsed.request {
         RequestCommand::Get(arguments) => arguments.request(at).map(Request::RequestRange),

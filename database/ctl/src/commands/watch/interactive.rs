@@ -17,7 +17,7 @@ use super::sink::{run_for_each, show};
 use crate::commands::txn::words;
 use crate::format::Printer;
 
-/// Most watches of a session.
+/// The most watches of one run of the command.
 const WATCHES_MAX: usize = 1024;
 /// The longest line, with its end. Standard input may be a file without any line end.
 const LINE_BYTES_MAX: u64 = 4 << 20;
@@ -38,6 +38,7 @@ pub async fn run(client: Client, printer: Printer<'static>) -> Result<Exit, Fail
 async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> Result<Exit, Failure> {
     let mut lines = BufReader::new(tokio::io::stdin()).take(LINE_BYTES_MAX + 1).lines();
     let mut watches = JoinSet::new();
+    // For each watch, the channel that makes it request a progress notification.
     let mut progress: Vec<mpsc::Sender<()>> = Vec::new();
     let mut has_input = false;
     loop {
@@ -48,6 +49,7 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
                 continue;
             }
         };
+        // The reader's limit is renewed for each line, so it runs out only in one that is too long.
         if lines.get_ref().limit() == 0 {
             let most = LINE_BYTES_MAX >> 20;
             return Err(Failure::usage(format!("expected lines of at most {most} MiB, found a longer one")));
@@ -90,6 +92,8 @@ async fn follow(client: Rc<Client>, printer: Rc<RefCell<Printer<'static>>>) -> R
     }
 }
 
+/// Parses the arguments of a `watch` line. Returns the watch, which does not run yet, and the
+/// command to run for each of its events, which may be empty.
 async fn begin(client: &Client, words: Vec<OsString>) -> Result<(Session, Vec<String>), String> {
     let line: WatchLine = crate::cli::parse_script_line(words).map_err(|error| error.kind().to_string())?;
     let request = line.target.request(client).await.map_err(|failure| failure.message.unwrap_or_default())?;

@@ -70,6 +70,7 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     let client = context.client()?;
     if arguments.interactive {
         let exit = block_on(interactive::run(client, printer))?;
+        // etcdctl treats the end of its input as an error.
         let end = Failure::usage("error reading watch request line: EOF");
         return if context.is_etcds_tool() { Err(end) } else { Ok(exit) };
     }

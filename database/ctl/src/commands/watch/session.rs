@@ -1,4 +1,5 @@
-//! A watch that reconnects.
+//! A watch that reconnects, for `synod watch` and `synod make-mirror`. It keeps the first revision
+//! that it has not shown, and resumes there at the next endpoint, so no event is lost or repeated.
 
 use std::time::{Duration, Instant};
 
@@ -20,10 +21,12 @@ const REQUESTS_MAX: usize = 16;
 /// A watch and its position.
 pub struct Session {
     request: WatchCreateRequest,
-    /// All events before this revision were printed. At first it is the requested one.
+    /// All events before this revision were shown. At first it is the requested revision, where 0
+    /// stands for future changes.
     next_revision: i64,
     /// Whether a server has confirmed the watch.
     has_begun: bool,
+    /// The number of the endpoint in use, or of the first one to try.
     endpoint: usize,
     /// The two ends of the queue of requests for progress.
     progress_sender: mpsc::Sender<()>,
@@ -56,6 +59,7 @@ impl Session {
         client: &Client,
         mut show: impl AsyncFnMut(WatchResponse) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
+        // The time of the first failure since the last response.
         let mut broken_since: Option<Instant> = None;
         let mut failures = 0;
         loop {
@@ -86,7 +90,7 @@ impl Session {
         }
     }
 
-    /// Runs the watch on one connection.
+    /// Runs the watch on one connection. Each response resets `broken_since`.
     async fn follow(
         &mut self,
         client: &Client,
@@ -101,6 +105,7 @@ impl Session {
             .try_send(message(RequestUnion::CreateRequest(create)))
             .expect("a new queue has room for one");
         let mut request = tonic::Request::new(ReceiverStream::new(queue));
+        // With this header, a member without a leader ends the watch instead of staying silent.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         let mut stub = client::watch(channel).max_decoding_message_size(client.answer_bytes_max());
 
@@ -116,6 +121,7 @@ impl Session {
             Err(late) => return Ok(End::Broken(late.message.unwrap_or_default())),
         };
 
+        // The first response is read already, and is handled like all others.
         let mut first = Some(first);
         loop {
             tokio::select! {
@@ -157,6 +163,7 @@ impl Session {
         let is_confirmation = answer.created && !is_last;
         self.has_begun = true;
         if is_confirmation {
+            // A watch of future changes has begun after this revision, and must resume there.
             if self.next_revision <= 0 {
                 self.next_revision = revision + 1;
             }

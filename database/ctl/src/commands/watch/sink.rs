@@ -42,6 +42,7 @@ pub async fn run_for_each(command: &[String], answer: &WatchResponse) -> Result<
     Ok(())
 }
 
+/// The environment for the command. All values but the revision are in quotes, with Go's escapes.
 fn variables(revision: i64, event: &Event) -> [(&'static str, String); 4] {
     let kv = event.kv.clone().unwrap_or_default();
     [
