@@ -1,4 +1,8 @@
 //! Changes of users, roles and permissions, with etcd's rules.
+//!
+//! Every replica applies a [`UserChange`] from the log to its [`AuthState`]. A *revision* here is
+//! that of the users and roles, not of the keys. It rises with their changes, and a login is valid
+//! only if it is no older than the user's `password_since` and the state's `logins_since`.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +15,11 @@ use crate::codec::{Codec, variants};
 /// The most bytes of all users and roles. The state is one record of the store, which snapshots
 /// send in one message.
 const STATE_BYTES_MAX: usize = 8 << 20;
-/// A number above the changes of users that a cluster makes after a snapshot.
+/// How far the revision jumps in a restored cluster. It is more than the changes of users that the
+/// original cluster can be expected to make after its snapshot.
 const RESTORE_REVISION_GAP: u64 = 1_000_000_000;
-/// Tokens have their revision as a number of JSON, which is exact up to 2^53.
+/// The highest revision that is taken from another database. Tokens have their revision as a number
+/// of JSON, which is exact up to 2^53, so this leaves room for further changes.
 const IMPORTED_REVISION_MAX: u64 = 1 << 52;
 
 /// A change of the users and roles, or a login. All but a login need the role [`ROOT`].
@@ -30,7 +36,7 @@ pub enum UserChange {
         token: Bytes,
         /// The user whose password was right.
         user: String,
-        /// The revision at which it was right.
+        /// The revision at which the password was checked.
         checked: u64,
     },
     /// Add a user without roles.
@@ -114,6 +120,8 @@ impl AuthState {
             return Err(AuthError::TooLarge);
         }
 
+        // An arm that returns early leaves the revision as it is. `allow` recomputes the rights of
+        // a user, and `allow_again` those of all users with a role.
         match change {
             UserChange::Login { .. } => unreachable!("a login has returned above"),
             UserChange::Enable => return self.enable().map(|()| None),
@@ -183,7 +191,8 @@ impl AuthState {
         self.logins_since = self.version.revision;
     }
 
-    /// The users that these changes make, for another database that had reached this revision.
+    /// The state that these changes make from an empty one, for the import of another database's
+    /// users. The changes count on from `revision`, which that database had reached.
     pub(crate) fn made_by(revision: u64, changes: Vec<UserChange>) -> Result<AuthState, AuthError> {
         let mut state = AuthState::default();
         state.version.revision = revision.clamp(1, IMPORTED_REVISION_MAX);
@@ -193,8 +202,8 @@ impl AuthState {
         Ok(state)
     }
 
-    /// Takes the users that another database has at `revision`. Logins stay valid unless their
-    /// password has changed.
+    /// Replaces the users by those that the source of a move has at `revision`, which `changes`
+    /// make from an empty state. Logins stay valid unless their password has changed.
     pub(crate) fn adopt(&mut self, revision: u64, changes: Vec<UserChange>) -> Result<(), AuthError> {
         let mut new = AuthState::made_by(1, changes)?;
         let revision = revision.min(IMPORTED_REVISION_MAX).max(self.version.revision + 1);
@@ -205,6 +214,7 @@ impl AuthState {
 
         // The revision rises only if anything else differs.
         new.version.revision = self.version.revision;
+        // If the source has disabled authentication, all logins end.
         new.logins_since =
             if self.version.enabled && !new.version.enabled { revision } else { self.logins_since };
         if new != *self {
@@ -214,7 +224,8 @@ impl AuthState {
         Ok(())
     }
 
-    /// The password may have changed while it was checked.
+    /// Accepts a login whose password a member found right at the revision `checked`. It fails if
+    /// the password has changed since then.
     pub(crate) fn log_in(&self, token: Bytes, user: String, checked: u64) -> Result<Login, AuthError> {
         if !self.version.enabled {
             return Err(AuthError::NotEnabled);
@@ -225,7 +236,7 @@ impl AuthState {
         Ok(Login { token, user, revision: self.version.revision })
     }
 
-    /// As in etcd, this alone does not raise the revision.
+    /// Enables authentication. As in etcd, this alone does not raise the revision.
     fn enable(&mut self) -> Result<(), AuthError> {
         let root = self.users.get(ROOT).ok_or(AuthError::NoRootUser)?;
         if !root.roles.contains(ROOT) {
@@ -267,6 +278,7 @@ impl AuthState {
     fn delete_role(&mut self, role: &str) -> Result<(), AuthError> {
         self.keep_root(role)?;
         self.roles.remove(role).ok_or(AuthError::RoleNotFound)?;
+        // This finds the users by their role, so it comes before the role is taken from them.
         self.allow_again(role);
         for user in self.users.values_mut() {
             user.roles.remove(role);
@@ -278,13 +290,15 @@ impl AuthState {
         Ok(&mut self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?.permissions)
     }
 
-    /// While authentication is enabled, there must be a user who can change the users.
+    /// Refuses to take away the user or the role `name` if it is root. While authentication is
+    /// enabled, there must be a user who can change the users.
     fn keep_root(&self, name: &str) -> Result<(), AuthError> {
         if self.version.enabled && name == ROOT { Err(AuthError::InvalidManagement) } else { Ok(()) }
     }
 }
 
-/// As in etcd, a permission needs a first key, and a range has keys.
+/// As in etcd, a permission needs a first key, and its range must not be empty. An empty end stands
+/// for a single key, and a zero byte for no upper bound.
 fn may_be_granted(range: &KeyRange) -> bool {
     let KeyRange { key, end } = range;
     !key.is_empty() && (end.is_empty() || end > key || end.as_ref() == b"\0")

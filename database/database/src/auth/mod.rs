@@ -19,6 +19,9 @@
 //! forgets those that are not used for long ([`Login`]), and a client then logs in again. A token
 //! is invalid once its user's password has changed ([`AuthState::accepts`]). A login with a Kerberos
 //! ticket also uses up its authenticator ([`TicketLogin`]).
+//!
+//! In this module a *revision* is that of the users and roles ([`AuthVersion::revision`]), which is
+//! unrelated to the revision of the keys.
 
 mod change;
 mod ranges;
@@ -47,9 +50,10 @@ use ranges::KeySet;
 /// The user and the role that may do everything.
 pub const ROOT: &str = "root";
 
-/// The version of the state, which is read with every guarded request.
+/// The name of the store's metadata that has the [`AuthVersion`]. It is read with every request
+/// whose caller has to be checked.
 pub(crate) const META_VERSION: &[u8] = b"auth-version";
-/// Users and roles.
+/// The name of the metadata that has the whole [`AuthState`].
 pub(crate) const META_STATE: &[u8] = b"auth";
 
 /// The sender of a request.
@@ -70,7 +74,8 @@ pub enum Caller {
 }
 
 impl Caller {
-    /// A user who needs no password, since a certificate names the user.
+    /// A user who needs no password, since a certificate names the user. It has the highest
+    /// revision, so no change of a password ends its login.
     pub fn certified(name: &str) -> Caller {
         Caller::User { name: name.to_owned(), revision: u64::MAX }
     }
@@ -99,11 +104,12 @@ impl Default for AuthVersion {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthState {
     version: AuthVersion,
-    /// The revision since which logins count: disabling ends all of them.
+    /// Logins at earlier revisions are invalid. Disabling authentication raises it, which ends all
+    /// logins.
     logins_since: u64,
     users: BTreeMap<String, User>,
     roles: BTreeMap<String, Role>,
-    /// The rights of each user. They follow from the users and roles.
+    /// The rights of each user, by name. They follow from the users and roles, and are not stored.
     allowed: BTreeMap<String, Allowed>,
 }
 
@@ -117,7 +123,7 @@ pub struct User {
     pub no_password: bool,
     /// The user's roles. [`ROOT`] may be among them without having been added.
     pub roles: BTreeSet<String>,
-    /// The revision since which the password is as it is.
+    /// The revision at which the password was last set. Logins at earlier revisions are invalid.
     pub password_since: u64,
 }
 
@@ -248,7 +254,7 @@ impl AuthState {
         self.roles.keys().map(String::as_str)
     }
 
-    /// Whether a login of that revision is still valid.
+    /// Whether a user's login, which was made at `revision`, is still valid.
     pub fn accepts(&self, user: &str, revision: u64) -> bool {
         let is_current = |user: &User| revision >= user.password_since.max(self.logins_since);
         self.version.enabled && self.users.get(user).is_some_and(is_current)
@@ -282,7 +288,7 @@ impl AuthState {
         }
     }
 
-    /// Recomputes the rights of a user.
+    /// Recomputes the rights of a user, or removes them if the user was deleted.
     fn allow(&mut self, name: &str) {
         let Some(user) = self.users.get(name) else {
             self.allowed.remove(name);

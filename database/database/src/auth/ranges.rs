@@ -6,7 +6,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use synod_storage::mvcc::KeyRange;
 
-/// A set of keys: separate ranges from a first key up to an end, or without one.
+/// A set of keys, as ranges that neither overlap nor touch. The map leads from the first key of
+/// each range to its end, which is not included. `None` is no upper bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeySet(BTreeMap<Bytes, Option<Bytes>>);
 
@@ -14,12 +15,14 @@ impl KeySet {
     /// Adds the keys of a range. Ranges that overlap or touch become one.
     pub fn insert(&mut self, range: &KeyRange) {
         let (mut start, mut end) = span(range);
+        // The new range grows to include the one before it, if that reaches it.
         if let Some((before, before_end)) = self.0.range(..=start.clone()).next_back()
             && reaches(before_end.as_ref(), &start)
         {
             start = before.clone();
             end = later(before_end.clone(), end);
         }
+        // It then absorbs every range from its start on that it reaches.
         let from = |start: &Bytes| (Bound::Included(start.clone()), Bound::Unbounded);
         while let Some((next, next_end)) = self.0.range::<Bytes, _>(from(&start)).next()
             && reaches(end.as_ref(), next)
@@ -50,6 +53,7 @@ impl KeySet {
     ) -> Result<Option<Bytes>, E> {
         let mut from: &[u8] = &[];
         while let Some(key) = seek(from)? {
+            // If a range of this set has the key, the search skips to the end of that range.
             match self.0.range::<Bytes, _>(..=&key).next_back() {
                 Some((_, None)) => break,
                 Some((_, Some(end))) if key < end => from = end,
@@ -60,8 +64,8 @@ impl KeySet {
     }
 }
 
-/// The first key and the end. A range without keys stands for its first key, as in etcd: a caller
-/// needs a permission for that key.
+/// The first key of a range and its end, which is `None` for no upper bound. A range without keys
+/// stands for its first key, as in etcd: a caller needs a permission for that key.
 fn span(range: &KeyRange) -> (Bytes, Option<Bytes>) {
     let KeyRange { key, end } = range;
     let end = match end.as_ref() {

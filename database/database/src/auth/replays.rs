@@ -1,8 +1,9 @@
 //! The replay cache of logins with Kerberos tickets, which all members share.
 //!
-//! An authenticator proves a login only once. Members' clocks differ, so none of them can say when
-//! all others would refuse an old one for its age. The cache therefore uses no clock: it keeps the
-//! newest authenticators, and refuses all that are no newer than one that it has dropped.
+//! With its ticket a client sends an *authenticator*, which has the client's time and proves a
+//! login only once. Members' clocks differ, so none of them can say when all others would refuse an
+//! old one for its age. The cache therefore uses no clock: it keeps the newest authenticators, and
+//! refuses all that are no newer than one that it has dropped.
 //!
 //! Clients choose the times of their authenticators, so one client could make the cache refuse all
 //! others. Principals are therefore hashed into groups with a cache each. Another hash spreads a
@@ -33,11 +34,13 @@ pub struct TicketLogin {
     pub user: String,
     /// The revision of the users at which that user existed.
     pub checked: u64,
+    /// The principal's group, one of 256.
     group: u8,
     authenticator: Authenticator,
 }
 
-/// The time of an authenticator since 1970, and the low and the high half of its hash.
+/// The time of an authenticator since 1970, and the low and the high half of its hash. The time
+/// comes first, so a set of them begins with the oldest.
 type Authenticator = (Duration, u64, u64);
 
 impl TicketLogin {
@@ -56,7 +59,7 @@ impl TicketLogin {
         TicketLogin { token, user, checked, group: group.finish() as u8, authenticator }
     }
 
-    /// The name of the metadata that has its part of the cache.
+    /// The name of the store's metadata that has the [`Replays`] for this login.
     pub(crate) fn record(&self) -> Vec<u8> {
         let (_, low_hash, _) = self.authenticator;
         format!("authenticators/{}/{}", self.group, low_hash % RECORDS_OF_GROUP).into_bytes()
@@ -66,7 +69,7 @@ impl TicketLogin {
 /// One record of the cache.
 #[derive(Debug, Default)]
 pub(crate) struct Replays {
-    /// The time of the newest authenticator that was dropped.
+    /// The time of the newest authenticator that was dropped. All up to this time are refused.
     floor: Duration,
     seen: BTreeSet<Authenticator>,
 }
@@ -75,7 +78,7 @@ record!(TicketLogin { token, user, checked, group, authenticator });
 record!(Replays { floor, seen });
 
 impl Replays {
-    /// Remembers the authenticator of a login, unless it may have been seen.
+    /// Remembers the authenticator of a login. It fails if that may have been seen before.
     pub fn admit(&mut self, login: &TicketLogin) -> Result<(), AuthError> {
         let (time, ..) = login.authenticator;
         if time <= self.floor || self.seen.contains(&login.authenticator) {

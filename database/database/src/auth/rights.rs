@@ -1,4 +1,7 @@
 //! The rights of a caller to keys and leases.
+//!
+//! They come from `AuthState::rights`. Every replica checks a change with them when it applies the
+//! change, and a member checks its reads with them.
 
 use bytes::Bytes;
 use synod_storage::mvcc::{KeyRange, LeaseId, Operation, PutRequest, RequestOp, TxnRequest};
@@ -11,12 +14,14 @@ pub struct Rights<'s>(Extent<'s>);
 
 #[derive(Clone, Copy, Debug)]
 enum Extent<'s> {
+    /// Everything is permitted: for the role root, for members, and while authentication is off.
     All,
+    /// The keys that the user's roles permit.
     Some(&'s Allowed),
     None,
 }
 
-/// The keys that are attached to a lease.
+/// Looks up the keys that are attached to a lease.
 type LeaseKeys<'f> = &'f dyn Fn(LeaseId) -> Vec<Bytes>;
 
 impl<'s> Rights<'s> {
@@ -64,7 +69,9 @@ impl<'s> Rights<'s> {
         keys.iter().try_for_each(|key| self.write(&KeyRange::key(key.clone())))
     }
 
-    /// A key of a set that may not be accessed, which is all that a check needs of that set.
+    /// Finds a key of a set, such as the keys of a lease, that may not be accessed; `None` if all
+    /// may. A check gives the same result for that key as for the whole set.
+    ///
     /// `seek` returns the first key of the set from a key on. The number of its calls depends on
     /// the user's permissions, and not on the size of the set.
     ///
@@ -136,6 +143,7 @@ impl<'s> Rights<'s> {
     }
 
     fn lease(&self, id: LeaseId, lease_keys: LeaseKeys<'_>) -> Result<(), AuthError> {
+        // With all rights, the keys need not be looked up.
         if self.all().is_ok() {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! The unit of a continuous backup.
+//! The unit of a continuous backup. The writer says what it has ([`Wanted`]), and a member answers
+//! with a [`Frame`] of what has happened since. A *mark* maps a time to a revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +15,11 @@ use crate::times::{self, Mark};
 /// What the writer of a backup has, and so does not need again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
-    /// The last revision that it has; `None` to begin at the newest one.
+    /// The last revision that the writer has; `None` to begin at the newest one.
     pub after: Option<Revision>,
-    /// The revision of its last mark.
+    /// The revision of the last mark that it has.
     pub marked: Revision,
-    /// The version of its users.
+    /// The version of the users that it has; `None` if it has none.
     pub users: Option<AuthVersion>,
     /// Whether it wants a list of all leases.
     pub lists_leases: bool,
@@ -42,15 +43,16 @@ pub struct Frame {
     pub millis: u64,
     /// The compacted revision of the view.
     pub compacted: Revision,
-    /// Leases of the view, with their seconds to live. It has all that the changes name.
+    /// Leases of the view, with their seconds to live. It includes every lease of the view that the
+    /// changes name.
     pub leases: BTreeMap<LeaseId, i64>,
     /// Whether the view has no other leases.
     pub has_all_leases: bool,
-    /// Leases of earlier frames that the view lacks.
+    /// Leases of earlier frames that the view lacks. [`Frame::shorten`] finds them.
     pub ended_leases: Vec<LeaseId>,
-    /// The version and the stored form of the users, if they have changed.
+    /// The version and the stored form of the users, if they differ from the writer's.
     pub users: Option<(AuthVersion, Bytes)>,
-    /// The new marks.
+    /// The marks after the last one that the writer has.
     pub marks: Vec<Mark>,
 }
 
@@ -82,7 +84,8 @@ impl Frame {
         if !(1..=revision).contains(&after) {
             return Err(StoreError::FutureRevision { requested: after, current: revision });
         }
-        // A shard that is given up loses its keys without any change.
+        // A shard that is given up loses its keys without any change, so no changes lead across the
+        // revision `at` of that. The writer gets the error for history that is gone.
         let abandoned: Option<Abandoned> = decode_stored(view.meta(META_ABANDONED)?, "abandoned shards")?;
         if abandoned.iter().flatten().any(|(_, at)| *at > after) {
             return Err(StoreError::Compacted { requested: after, compacted });

@@ -8,6 +8,10 @@
 //! A page may be about less than the span that was asked for, if it cannot cross the end of a
 //! shard. The rest of the span then continues from the same cursor. So shards may be split and
 //! moved while a snapshot is taken, and a reader needs no map to see that no key is missing.
+//!
+//! A *span* is a range of keys, and a *cursor* is the progress of its copy. The submodules are
+//! about continuous backups: the changes that a writer gets (`frame.rs`), and what the cluster
+//! stores about each backup (`records.rs`) and its writer (`writers.rs`).
 
 mod frame;
 pub(crate) mod records;
@@ -26,13 +30,16 @@ pub use self::writers::WriterState;
 /// The pages of a snapshot that have yet to be fetched or read.
 #[derive(Clone, Debug)]
 pub struct PageOrder {
-    /// The spans that are not complete, the one with the lowest keys last.
+    /// The spans that are not complete, each with the cursor of its next page. It is a stack, with
+    /// the lowest keys on top.
     left: Vec<(Span, CopyCursor)>,
+    /// The revision up to which every span is copied.
     revision: Revision,
 }
 
 impl PageOrder {
-    /// The order for a shared state with these revisions.
+    /// The order for a snapshot whose shared state is compacted at `compacted`, and is at
+    /// `revision`.
     pub fn new(compacted: Revision, revision: Revision) -> PageOrder {
         PageOrder { left: vec![(Span::ALL, CopyCursor::new(compacted))], revision }
     }
@@ -47,7 +54,8 @@ impl PageOrder {
         PageOrder { left, revision }
     }
 
-    /// Ends with an earlier revision. The cursor after the last page must not be beyond it.
+    /// Lowers the revision up to which the spans are copied. The cursor after the last page must
+    /// not be beyond it.
     #[doc(hidden)]
     pub fn end_with(&mut self, revision: Revision) {
         self.revision = revision;
@@ -58,7 +66,7 @@ impl PageOrder {
         self.left.last()
     }
 
-    /// Goes on behind a page.
+    /// Takes note of a page, so that [`PageOrder::wanted`] names the one after it.
     ///
     /// # Errors
     /// When it is not the next one.
@@ -71,7 +79,8 @@ impl PageOrder {
             return Err(StoreError::Snapshot("a page is missing or out of order".to_owned()));
         };
 
-        // The rest of the span waits until the part of this page is complete.
+        // If the page covers only the first part of the span, the rest waits until that part is
+        // complete.
         if page.span != span
             && let Some(start) = page.span.end.clone()
         {
