@@ -20,7 +20,7 @@ use synod_database::times::Mark;
 use synod_storage::mvcc::Revision;
 
 use super::goal::{Goal, Time, begins_later};
-use crate::archive::Archive;
+use crate::archive::{Archive, Unread};
 use crate::catalogue::{File, Line, SKEW_MILLIS_MAX};
 
 /// A revision is marked within this time, unless the cluster has no leader.
@@ -165,9 +165,19 @@ impl Evidence {
         for (rank, (piece, frames)) in pieces.iter().zip(archive.read(pieces)).enumerate() {
             let frames = match frames {
                 Ok(frames) => frames,
-                Err(unread) if rank == 0 => return Err(unread.describe(piece)),
-                // It begins after the time, so the restore does not need it.
-                Err(_) => break,
+                // By its name, the piece begins after the time. Its damage does not pass, so all
+                // members that restore this time get the same revision without it.
+                Err(unread @ Unread::Damaged(_)) if rank > 0 => {
+                    note!(
+                        "Warning: {}. If the clock of the backup's source was ahead, the restore lacks \
+                         the changes in that file from before {}.",
+                        unread.describe(piece),
+                        format_time(self.millis)
+                    );
+                    break;
+                }
+                // The piece may have the deciding mark, and another member may be able to read it.
+                Err(unread) => return Err(unread.describe(piece)),
             };
             for frame in &frames {
                 if has_passed && frame.millis + SKEW_MILLIS_MAX < self.millis {
@@ -306,13 +316,25 @@ mod tests {
         revisions_in_pieces(0, marked, error, seconds)
     }
 
-    /// The same, where one piece has all revisions up to `merged`.
+    /// Like `revisions`, where one piece has all revisions up to `merged`.
     fn revisions_in_pieces(
         merged: Revision,
         marked: impl Fn(i64) -> Option<i64>,
         error: impl Fn(i64) -> i64,
         seconds: &[i64],
     ) -> Vec<Option<Revision>> {
+        let directory = backup(merged, marked, error);
+        let archive = Archive::open(directory.path(), &[]).unwrap();
+        let line = archive.lines().unwrap().remove(0);
+        let revision = |second: &i64| Some(resolve(&archive, &line, millis_of(*second)).ok()?.revision);
+        seconds.iter().map(revision).collect()
+    }
+
+    fn backup(
+        merged: Revision,
+        marked: impl Fn(i64) -> Option<i64>,
+        error: impl Fn(i64) -> i64,
+    ) -> tempfile::TempDir {
         let directory = tempfile::tempdir().unwrap();
         let line = Line { number: 1, id: 7, ..Line::default() };
         fs::create_dir(directory.path().join(line.folder())).unwrap();
@@ -336,10 +358,24 @@ mod tests {
             let path = line.snapshot_path(at(revision), millis_of(revision + error(revision)), false);
             fs::write(directory.path().join(path), "").unwrap();
         }
+        directory
+    }
+
+    #[test]
+    fn a_piece_that_may_be_readable_later_is_not_passed_over() {
+        // The names are 15 s ahead, so the marks of second 40 lie 15 pieces beyond that name.
+        let directory = backup(0, Some, |_| 15);
         let archive = Archive::open(directory.path(), &[]).unwrap();
         let line = archive.lines().unwrap().remove(0);
-        let revision = |second: &i64| Some(resolve(&archive, &line, millis_of(*second)).ok()?.revision);
-        seconds.iter().map(revision).collect()
+        let piece = line.distinct_pieces().into_iter().find(|piece| piece.to.revision == 30).unwrap();
+        let path = directory.path().join(&piece.path);
+        let revision = || resolve(&archive, &line, millis_of(40)).map(|goal| goal.revision);
+        assert_eq!(revision(), Ok(40));
+
+        fs::write(&path, "damaged").unwrap();
+        assert_eq!(revision(), Ok(29));
+        fs::remove_file(&path).unwrap();
+        assert_eq!(revision(), Err(format!("{} has vanished", piece.path)));
     }
 
     // Guarantee (recovery): A restore to a time gives the revision of the leader's marks, whatever

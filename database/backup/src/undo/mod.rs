@@ -13,7 +13,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 
 use bytes::Bytes;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use futures_util::stream::{self, FuturesUnordered, StreamExt as _, TryStreamExt as _};
 use synod_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use synod_api::etcdserverpb::request_op::Request;
 use synod_api::etcdserverpb::response_op::Response;
@@ -289,12 +289,25 @@ async fn write_all(client: &Client, steps: &mut [Step], last: &Cell<i64>) -> Res
         Ok(())
     };
 
-    let writes = stream::iter(steps.iter_mut().filter(|step| step.fate.writes())).map(write);
-    show_while(
-        || format!("{} of {total} keys", done.get()),
-        writes.buffer_unordered(REQUESTS_MAX).try_collect(),
-    )
-    .await
+    let writes = steps.iter_mut().filter(|step| step.fate.writes()).map(write);
+    show_while(|| format!("{} of {total} keys", done.get()), run_until_failure(writes)).await
+}
+
+/// Runs several writes at a time, and returns the first failure. No write begins after it, but
+/// those under way are awaited: they may take effect, and the command that reverses the undo must
+/// cover their revisions.
+async fn run_until_failure(
+    mut writes: impl Iterator<Item = impl Future<Output = Result<(), Failure>>>,
+) -> Result<(), Failure> {
+    let mut under_way = FuturesUnordered::from_iter(writes.by_ref().take(REQUESTS_MAX));
+    let mut outcome = Ok(());
+    while let Some(result) = under_way.next().await {
+        outcome = outcome.and(result);
+        if outcome.is_ok() {
+            under_way.extend(writes.next());
+        }
+    }
+    outcome
 }
 
 /// Whether the read of a failed transaction has found the key as the step would have written it.
@@ -334,5 +347,26 @@ fn transaction(Step { key, revision, version, .. }: &Step) -> TxnRequest {
         compare: vec![compare],
         success: vec![RequestOp { request: Some(write) }],
         failure: vec![RequestOp { request: Some(read) }],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_under_way_are_awaited_after_a_failure() {
+        let finished = Cell::new(0);
+        let write = async |number| {
+            if number == 0 {
+                return Err(Failure::refused("the first write"));
+            }
+            tokio::task::yield_now().await;
+            finished.update(|finished| finished + 1);
+            Ok(())
+        };
+        let failure = block_on(run_until_failure((0..3 * REQUESTS_MAX).map(write))).unwrap_err();
+        assert_eq!(failure.message.as_deref(), Some("the first write"));
+        assert_eq!(finished.get(), REQUESTS_MAX - 1);
     }
 }
