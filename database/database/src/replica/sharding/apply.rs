@@ -1,4 +1,13 @@
 //! Applies an operation on a divided keyspace: the parts that concern the held shards.
+//!
+//! Every member applies every entry, and takes a revision for it even if it holds none of its keys.
+//! The *origin*, which has proposed the operation, answers the client, with results from other
+//! members if need be (`results.rs`).
+//!
+//! Some operations need a *decision* first, because a replica cannot check their conditions or
+//! permissions from its own keys. Such an entry has no effect while it is *bare*. Its origin reads
+//! the keys, and proposes it again with the decision (`decided.rs` at the root of the crate). The
+//! *path* of a decision says which branches of a transaction run.
 
 use std::collections::BTreeSet;
 
@@ -38,10 +47,12 @@ impl Share {
         }
 
         let mut spans: Vec<Span> = held.iter().map(|rank| state.map.span(*rank)).collect();
+        // The keys of a lease may be in any shard.
         if matches!(operation, Operation::LeaseRevoke { .. }) {
             spans = state.holdings.held().spans().to_vec();
         } else if is_own && spans.is_empty() && lacked.is_empty() {
-            // This part is the course of the operation, without any results.
+            // The reply needs at least one part, for the path or for the store's refusal. A span
+            // without keys gives such a part.
             spans.push(NO_KEYS);
         }
         Share { spans, lacked }
@@ -58,8 +69,9 @@ impl Sharding {
         state.map.is_divided() && change.operation().is_some_and(is_on_keys)
     }
 
-    /// Applies an envelope of `size` bytes with an operation on keys, which takes a revision unless
-    /// it is refused. This node's client is answered now or later.
+    /// Applies an envelope of `size` bytes with an operation on keys. The operation takes a
+    /// revision, unless it is a repetition, is denied, or lacks a current decision. This node's
+    /// client is answered now or later.
     pub fn apply<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -83,14 +95,14 @@ impl Sharding {
         let is_own = envelope.origin == base.state.config.me && envelope.boot == base.state.boot;
         let own = is_own.then_some(envelope.sequence);
         let keeps_permission = decided.is_some() && base.state.has(ShardFlaw::DecisionKeepsPermission);
-        // The keys of leases are left to the decision.
+        // This check ignores the keys of leases. The permission for those is part of the decision.
         let permitted =
             if keeps_permission { Ok(()) } else { base.state.permits(caller, operation, &|_| Vec::new()) };
         if permitted.is_ok() {
             base.state.lease_spans.note(operation);
         }
 
-        // The short way, on which nobody waits for a result from this member.
+        // The shortcut for another member's operation, if nobody needs a result from this member.
         if permitted.is_ok()
             && own.is_none()
             && decided.is_none()
@@ -154,8 +166,8 @@ impl Sharding {
         Ok(())
     }
 
-    /// Applies an operation to some spans. The inner error is the store's refusal, which takes a
-    /// revision too.
+    /// Applies an operation to some spans, and returns one part for each. The inner error is the
+    /// store's refusal, which takes a revision too.
     fn apply_parts<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -166,6 +178,7 @@ impl Sharding {
         batch: &mut Batch,
     ) -> Result<Result<Vec<Part>, StoreError>, Damaged> {
         let state = &mut base.state;
+        // This known bug applies old entries again. They get the store's next index, not their own.
         let is_repeated = state.config.flaws.apply_again_after_restart;
         let index = index.0.max(state.store.applied_index() + u64::from(is_repeated));
         let before = state.store.revision();
@@ -177,7 +190,8 @@ impl Sharding {
         assert!(after == before + 1, "expected the revision after {before} for entry {index}, found {after}");
 
         match applied.parts.as_deref() {
-            // A replay may find this member with more keys, and then needs the path.
+            // Without a part, the path is not known here. But a replay may find this member with
+            // more keys, and then needs the path.
             Ok([]) if matches!(operation, Operation::Txn(_)) => state.note_outcome(FirstOutcome::Unknown),
             Ok([]) => state.note_outcome(FirstOutcome::of_path(&[])),
             Ok([part, ..]) => state.note_outcome(FirstOutcome::of_path(&part.path)),
@@ -200,7 +214,8 @@ impl Sharding {
 }
 
 /// The spans to which another member's operation is applied, if it concerns one shard and this
-/// member has no results to keep. In a large cluster most entries are of this kind.
+/// member has no results to keep; otherwise `None`. The list is empty if this member does not hold
+/// the shard. In a large cluster most entries are of this kind.
 fn spans_without_results<K: Kv>(
     State { map, holdings, .. }: &State<K>,
     operation: &Operation,
@@ -219,7 +234,8 @@ fn spans_without_results<K: Kv>(
     }
 }
 
-/// The shards that an operation concerns: on the path of its decision, or in any way.
+/// The ranks of the shards that an operation concerns. With a decision, only the steps on its path
+/// count. Without one, all branches and conditions do.
 fn ranks_of(map: &ShardMap, operation: &Operation, decision: Option<&Decision>) -> BTreeSet<usize> {
     if let Some(rank) = map.only_rank(operation) {
         return [rank].into();

@@ -1,8 +1,9 @@
 //! Fetches the pages of a snapshot ([`backup`](crate::backup)) from the members that hold the keys.
 //!
-//! The old versions come shard after shard. The changes since the compaction come from a few
-//! members at once, each for all its shards, because a page costs its source a walk through all its
-//! changes. If one of them fails, the first shard is fetched alone, from any of its replicas.
+//! The versions from before the compacted revision come first, shard after shard. The changes since
+//! then come from a few members at once. Each is asked for all its shards together, because a page
+//! costs its source a walk through all its changes, and their *parts* are merged into one page. If
+//! one of these members fails, the first shard is fetched alone, from any of its replicas.
 //!
 //! All shards need the history since the same compacted revision. So every member is asked to hold
 //! its sweep there, for as long as pages are fetched.
@@ -21,15 +22,16 @@ use crate::replica::base::Base;
 use crate::shard_map::messages::{Request, Response, ShardMessage};
 use crate::shard_map::{ShardError, SpanSet};
 
-/// A page is about no more shards than have first keys of this number of bytes together.
+/// The first keys of the shards of one page have at most this many bytes together.
 const STARTS_BYTES_MAX: usize = 256 << 10;
-/// Without a leader the others may never apply this member's last entry, so a call names none.
+/// The entry that a receiver has to apply before it answers: none. Without a leader, the others may
+/// never apply this member's last entry.
 const ANY_ENTRY: Index = Index(0);
 
 #[derive(Default)]
 pub(super) struct Backups {
     pinned: Option<Pinned>,
-    /// The pages that come in parts.
+    /// The pages that come in parts, by the driver's requests.
     open: BTreeMap<RequestId, Gathering>,
 }
 
@@ -40,6 +42,7 @@ struct Pinned {
     due: Duration,
 }
 
+/// A page whose parts are being fetched.
 struct Gathering {
     /// The request for the first shard alone, in case a part fails.
     fallback: Request,
@@ -52,7 +55,8 @@ struct Gathering {
 }
 
 impl Backups {
-    /// Fetches the page at a cursor, for `span` or for its first shards.
+    /// Fetches the page at a cursor, for `span` or for its first shards. The arguments are those of
+    /// [`Job::BackupPage`](crate::node::Job::BackupPage).
     pub fn fetch<K: Kv>(
         &mut self,
         base: &Base<K>,
@@ -126,8 +130,8 @@ impl Backups {
     }
 }
 
-/// Asks the others too if this member holds the shard. Its own copy may be damaged, or so new that
-/// it lacks the history.
+/// Sends a request to the replicas of a shard in turn. If this member holds the shard, it comes
+/// first, but the others follow: its own copy may be damaged, or so new that it lacks the history.
 fn ask_every_replica<K: Kv>(base: &Base<K>, calls: &mut Calls, id: RequestId, rank: usize, request: Request) {
     let Base { state, reports, .. } = base;
     let me = state.holdings.held().covers(&state.map.span(rank)).then_some(state.config.me);
@@ -135,7 +139,9 @@ fn ask_every_replica<K: Kv>(base: &Base<K>, calls: &mut Calls, id: RequestId, ra
     calls.call(state, Owner::Backup(id), members, ANY_ENTRY, request);
 }
 
-/// The span of a page over several shards, and the members to ask, each with the ranks of its shards.
+/// The span of a page over several shards, and the members to ask, each with the ranks of its
+/// shards. `None` if the first shard has to be fetched alone: the page would have no second shard,
+/// the cursor is beyond its span, or some shard lacks a source that knows requests for parts.
 fn sources_of<K: Kv>(
     Base { state, reports, .. }: &Base<K>,
     span: &Span,

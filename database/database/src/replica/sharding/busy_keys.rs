@@ -1,5 +1,6 @@
-//! A sample of the keys that have changed lately, from which a busy shard gets a cut that divides
-//! its changes. The bytes of a shard say nothing about that: a few small keys may have them all.
+//! A sample of the keys that have changed lately. From it a busy shard gets a *cut*: a key at which
+//! a split would divide the shard's changes. The bytes of a shard say nothing about that, since a
+//! few small keys may get all changes.
 //!
 //! The sample comes from the history, so applying a change costs nothing more.
 
@@ -12,10 +13,11 @@ use synod_storage::mvcc::{HistoryLimits, KeyRange, Revision};
 use crate::replica::state::State;
 use crate::shard_map::placement::halve_changes;
 
-/// The revisions that each report of the load adds, and the size of the sample: about a minute.
+/// The number of keys that are drawn for each report of the load.
 const SAMPLES_PER_REPORT: usize = 8;
+/// The most keys in the sample. They are drawn in about a minute.
 const SAMPLES_MAX: usize = 512;
-/// The sample has at most so many first bytes of a key.
+/// The sample keeps at most this many bytes of the beginning of a key.
 const PREFIX_BYTES_MAX: usize = 1_024;
 /// A page with these limits has one revision.
 const ONE_REVISION: HistoryLimits = HistoryLimits { events_max: 1, bytes_max: 1, changes_max: 1 };
@@ -24,15 +26,17 @@ const SCATTER: u64 = 0x9e37_79b9_7f4a_7c15;
 
 #[derive(Default)]
 pub(super) struct BusyKeys {
-    /// The oldest first.
+    /// The sample, with the oldest key first.
     keys: VecDeque<Bytes>,
-    /// The store's revision at the last call.
+    /// The store's revision at the last call of [`BusyKeys::cuts`].
     revision: Revision,
+    /// How many numbers have been drawn.
     draws: u64,
 }
 
 impl BusyKeys {
-    /// Extends the sample while this member `is_busy`. Returns the cuts that it gives, by rank.
+    /// Extends the sample while this member `is_busy`, and drops it otherwise. Returns the cuts
+    /// that the sample gives, by the ranks of their shards.
     pub fn cuts<K: Kv>(&mut self, state: &State<K>, is_busy: bool) -> BTreeMap<u32, Bytes> {
         let before = std::mem::replace(&mut self.revision, state.store.revision());
         if !is_busy {
@@ -48,7 +52,7 @@ impl BusyKeys {
         by_rank.into_iter().filter_map(|(rank, keys)| Some((rank, halve_changes(&keys)?))).collect()
     }
 
-    /// Adds the keys of some revisions after this one.
+    /// Draws some of the revisions since `after`, and adds one changed key of each.
     fn sample<K: Kv>(&mut self, state: &State<K>, after: Revision) {
         if self.revision <= after {
             return;
@@ -69,7 +73,7 @@ impl BusyKeys {
         self.keys.drain(..surplus);
     }
 
-    /// A number below `bound`.
+    /// A pseudo-random number below `bound`.
     fn draw(&mut self, bound: u64) -> u64 {
         self.draws += 1;
         // The scattered number is a fraction of 2^64, and the result is that fraction of the bound.

@@ -1,9 +1,9 @@
 //! Calls: a request to one of several members, and its response.
 //!
 //! A request names an entry of the log, and its receiver answers once it has applied that entry.
-//! Requests have no effects, so a call simply goes to the next member when one is slow or lacks the
-//! keys. Its owner gets exactly one response, or `None` when all members have failed. A member
-//! calls itself in the same way, without a message.
+//! Until then the request is *parked* there. Requests have no effects, so a call simply goes to the
+//! next member when one is slow or lacks the keys. Its owner gets exactly one response, or `None`
+//! when all members have failed. A member calls itself in the same way, without a message.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::shard_map::messages::{CallName, Request, Response, ShardMessage, Shar
 
 /// The most requests that wait until this member has applied their entries.
 const PARKED_MAX: usize = 65_536;
-/// A frame begins with room for a few small messages.
+/// The first capacity of a *frame*, a buffer of messages that travel to one member together.
 const FRAME_BYTES_MIN: usize = 256;
 /// The last member of a call gets this multiple of the timeout, as all of them may be behind.
 const LAST_TIMEOUTS: u32 = 4;
@@ -39,15 +39,15 @@ pub(super) enum Owner {
     Read { read: u64, scan: usize, part: usize },
     /// A part of the result of an entry.
     Result { entry: Index, part: usize },
-    /// The next page of a copy.
+    /// The next page of the copy with this number.
     Copy(u64),
-    /// The size of a copy.
+    /// The size of the shard for the copy with this number.
     CopySize(u64),
     /// A part of a fetch of events.
     Watches { lane: LaneKey, fetch: u64, part: usize },
 }
 
-/// Names a lane of [watches](super::watches).
+/// Names a *lane*: the queue of the [watches](super::watches) whose keys are in one run of shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LaneKey {
     /// The rank of its first shard.
@@ -68,8 +68,10 @@ pub(super) struct Ended {
 pub(super) struct Calls {
     /// The last number that was given to a call, a parked request or a response in pieces.
     last: u64,
+    /// This member's calls that wait for a response, by their numbers.
     open: BTreeMap<u64, Call>,
-    /// Requests of other members, by the entry that they wait for and their arrival.
+    /// The requests that this member has yet to answer, by the entry that they wait for and a
+    /// number in the order of their arrival.
     parked: BTreeMap<(Index, u64), Parked>,
     /// The last entry for which the node was told that a request waits.
     awaited: Index,
@@ -84,11 +86,14 @@ pub(super) struct Calls {
 
 struct Call {
     owner: Owner,
+    /// The entry that a member has to apply before it answers.
     index: Index,
     request: Request,
     /// The member that was asked last, and then the remaining ones.
     members: VecDeque<NodeId>,
+    /// The last request that was sent, from which the size of further pages is learned.
     asked: Asked,
+    /// When the call goes on to the next member.
     deadline: Duration,
     /// The response that the owner gets if no further member has a better one.
     fallback: Option<Response>,
@@ -115,12 +120,15 @@ pub(super) struct ReturnAddress {
 pub(super) struct Parked {
     pub caller: ReturnAddress,
     pub request: Request,
+    /// The size of the page that the caller wants.
     pub page_bytes: u64,
+    /// When the request is dropped without a response.
     deadline: Duration,
 }
 
 impl Call {
-    /// The whole response, unless pieces of it are missing. If one is lost, the call times out.
+    /// Takes a response or a piece of one. Returns the whole response, or `None` while pieces of it
+    /// are missing. If one is lost, the call times out.
     fn assemble(&mut self, from: NodeId, response: Response) -> Option<Response> {
         let Response::Piece { response, offset, bytes, is_last } = response else { return Some(response) };
         if offset == 0 {
@@ -198,7 +206,8 @@ impl Calls {
         let call = self.open.get_mut(&number)?;
         let response = call.assemble(from, response)?;
         if from == call.asked.member {
-            // A page of a copy may be full of the changes of other keys, which are left out.
+            // A page of a copy counts as full even if it is small: its source may have read many
+            // changes of other keys, which are left out.
             let is_full = matches!(response, Response::Copy(_)) || response.bytes() >= call.asked.bytes / 2;
             self.page_sizes.note_response(call.asked, is_full, state.now, &state.config.sharding);
         }
@@ -212,6 +221,8 @@ impl Calls {
             ) => call.fallback = Some(response),
             _ => return self.end(number, Some(response)),
         }
+        // This member cannot help. If it is an earlier one that answers late, the call has moved
+        // on.
         if call.members.front() == Some(&from) { self.ask_next(state, number) } else { None }
     }
 
@@ -226,7 +237,8 @@ impl Calls {
         None
     }
 
-    /// Drops the requests that have waited too long, and returns the calls that are late.
+    /// Drops the parked requests that have waited too long, and returns the numbers of the calls
+    /// that are late.
     pub(super) fn tick(&mut self, now: Duration) -> Vec<u64> {
         self.parked.retain(|_, parked| parked.deadline >= now);
         let late = self.open.values().filter(|call| call.deadline < now && !call.members.is_empty());
@@ -241,7 +253,7 @@ impl Calls {
         self.open.get(&number)?.members.front().copied()
     }
 
-    /// The calls that wait for a member.
+    /// The numbers of the calls that wait for a member.
     pub(super) fn waiting_for(&self, member: NodeId) -> Vec<u64> {
         self.numbers_of(|call| call.members.front() == Some(&member))
     }
@@ -265,12 +277,12 @@ impl Calls {
         self.parked.insert((index, self.last), Parked { caller, request, page_bytes, deadline });
     }
 
-    /// Whether a request can be answered by a member that has applied this entry.
+    /// Whether a parked request can be answered, now that this member has `applied` this entry.
     pub(super) fn has_due_request(&self, applied: Index) -> bool {
         self.parked.keys().next().is_some_and(|(index, _)| *index <= applied)
     }
 
-    /// The oldest such request.
+    /// Takes the first such request, in the order of their entries and of their arrival.
     pub(super) fn take_due_request(&mut self, applied: Index) -> Option<Parked> {
         if !self.has_due_request(applied) {
             return None;
@@ -310,6 +322,7 @@ impl Calls {
         if to == config.me {
             return self.local.push_back(message);
         }
+        // The message joins the last frame, unless that has reached the size of a page.
         let frames = self.outgoing.entry(to).or_default();
         let open = frames.pop_if(|frame| frame.len() < config.sharding.page_bytes);
         let mut frame = open.unwrap_or_else(|| Vec::with_capacity(FRAME_BYTES_MIN));
@@ -318,7 +331,8 @@ impl Calls {
         frames.push(frame);
     }
 
-    /// Queues a message that older programs do not know, for another member.
+    /// Queues a message for another member in a frame of its own. An older program ignores the rest
+    /// of a frame from the first message that it does not know.
     pub(super) fn send_alone(&mut self, to: NodeId, message: &ShardMessage) {
         self.alone.push((to, ShardMessages(message.to_bytes())));
     }
@@ -352,7 +366,8 @@ impl Calls {
         let Some(call) = self.open.get_mut(&number) else { return };
         let Some(&member) = call.members.front() else { return };
 
-        // Copies and watches have no client that would give up before.
+        // Only copies and watches get the longer waits for a slow link, because they have no client
+        // that would give up before.
         let may_wait =
             matches!(call.request, Request::Copy { .. } | Request::CopyParts { .. } | Request::Events(_));
         let patience = if may_wait { self.page_sizes.patience(member) } else { 1 };

@@ -5,8 +5,10 @@
 //! near, the member *pauses*: it applies no entries until the last pages have come. Then it holds
 //! the shard, and applies the queued entries to it as well.
 //!
-//! A new replica and a member that catches up after a snapshot differ only in their first cursor.
-//! If no replica has the changes since that cursor any more, the span is cleared and copied anew.
+//! Until then the shard consists of *partial spans*, each with a cursor that says how far it has
+//! been copied. A new replica and a member that catches up after a snapshot differ only in their
+//! first cursor. If no replica has the changes since that cursor any more, the span is cleared and
+//! copied anew.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,10 +42,13 @@ const UNPERSISTED_FACTOR_MAX: usize = 4;
 pub(super) struct Copies {
     /// The number of the newest copy.
     last: u64,
+    /// The copies that are under way, by their numbers.
     open: BTreeMap<u64, ShardCopy>,
-    /// No further shard can be copied now. This saves a walk over the map at every message.
+    /// Whether the map has been searched for shards to copy since the last event that could allow
+    /// another one. This saves a walk over the map at every message.
     is_reviewed: bool,
-    /// The bytes that have arrived and that the limit on the rate has not allowed yet.
+    /// The bytes that have arrived and are not paid for yet. Each tick pays off as many as the
+    /// limit on the rate allows, and requests wait while a tick's worth is left.
     debt: u64,
     pause: Option<Pause>,
     /// Whether the driver has stopped the requests for pages.
@@ -55,14 +60,16 @@ struct ShardCopy {
     progress: CopyProgress,
     /// The member that gives the pages, for as long as it answers.
     source: Option<NodeId>,
-    /// The members that have failed since the last page, and whether they can never give the next.
+    /// The members that have failed since the last page. The value is true if the member can never
+    /// give the next page: it has compacted the history, or its page did not fit.
     failed: BTreeMap<NodeId, bool>,
     asked: Option<AskedPage>,
-    /// The starts of the partial spans whose last page has reached the requested revision.
+    /// The first keys of the partial spans that are near their end: their last page has reached the
+    /// revision that was requested.
     near: BTreeSet<Bytes>,
     /// The length of its last pause, in timeouts of a call.
     pauses: u32,
-    /// The next request waits for a tick.
+    /// Whether the next request has to wait for a tick.
     waits: bool,
 }
 
@@ -79,6 +86,7 @@ struct Pause {
     /// The number of the copy whose last pages are awaited.
     copy: u64,
     deadline: Duration,
+    /// The committed entries that wait for the end of the pause.
     entries: Vec<Entry>,
 }
 
@@ -119,13 +127,13 @@ impl Copies {
         self.open.retain(|_, copy| !copy.span.overlaps(span));
     }
 
-    /// Whether no further shard can be copied now.
+    /// Whether all copies that can begin now have begun.
     pub fn is_reviewed(&self) -> bool {
         self.is_reviewed
     }
 
-    /// Requests the next pages, and holds the complete shards. It stops early and returns `true` if
-    /// the pause has to end.
+    /// Requests the next pages, and makes the member hold the shards that are complete. It stops
+    /// early and returns `true` if the pause has to end.
     pub fn advance<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) -> bool {
         loop {
             self.begin_copies(base, calls);
@@ -133,6 +141,7 @@ impl Copies {
             for number in numbers {
                 self.advance_copy(base, calls, number, out);
             }
+            // A pause ends when its copy is over or has to wait, or when it has lasted too long.
             let ends_pause = self.pause.as_ref().is_some_and(|pause| {
                 self.open.get(&pause.copy).is_none_or(|copy| copy.waits)
                     || pause.deadline < base.state.now
@@ -152,6 +161,8 @@ impl Copies {
         self.is_reviewed = false;
     }
 
+    /// Stores the page that has come for the copy with this `number`, or notes its source's
+    /// failure.
     pub(super) fn take_page<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -187,6 +198,8 @@ impl Copies {
         assert!(found == revision, "expected a copied page to keep the revision {revision}, found {found}");
 
         copy.failed.clear();
+        // `complete_up_to` is `None` while the span is complete up to no revision, and that is
+        // less.
         if next.complete_up_to() >= Some(until) {
             copy.near.insert(span.start.clone());
         } else {
@@ -246,6 +259,7 @@ impl Copies {
         // The keys of which the store has nothing are copied from their oldest versions on.
         let State { store, holdings, .. } = &mut base.state;
         let parts = holdings.partial_in(&span);
+        // The store has had some of these keys completely, and lacks only their later changes.
         let is_catching_up = parts.iter().any(|(_, cursor)| cursor.complete_up_to().is_some());
         let partial: SpanSet = parts.into_iter().map(|(part, _)| part).collect();
         let absent = SpanSet::from_iter([span.clone()]).without(&partial);
@@ -272,6 +286,7 @@ impl Copies {
         self.open.insert(self.last, copy);
     }
 
+    /// Requests the next page of a copy, or makes the member hold the shard if nothing is missing.
     fn advance_copy<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -314,6 +329,8 @@ impl Copies {
         self.request_page(base, calls, number, span, cursor);
     }
 
+    /// Whether damage, the store's room, the limit on the rate and the engine allow another page. A
+    /// member without room still copies a shard that depends on it (`Shard::needs_copy_at`).
     fn may_request_page<K: Kv>(&self, base: &Base<K>, number: u64) -> bool {
         let State { map, config, .. } = &base.state;
         let is_needed = |copy: &ShardCopy| {

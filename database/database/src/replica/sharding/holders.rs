@@ -37,7 +37,8 @@ impl<K: Kv> Holders for Base<K> {
         let Base { state, reports, .. } = self;
         let others = state.point.configuration.members().filter(|id| *id != state.config.me);
         let Some(ranks) = shards_of(&state.map, entry) else { return others.collect() };
-        // A member that only copies the shard may be waiting for the end of this very damage.
+        // A member that only copies the shard may be waiting for the end of this very damage. It
+        // does not count once it has applied the entry without holding the shard.
         let has_passed_without = |id, rank| {
             let lacks_shard = |report: &Report| !report.held.overlaps(&state.map.span(rank));
             reports.of(id).is_some_and(|report| report.applied >= entry.index && lacks_shard(report))
@@ -80,8 +81,9 @@ impl<K: Kv> Holders for Base<K> {
     }
 }
 
-/// The first shard that no replica would hold after further `entries`. `holds` says whether a
-/// member has a span, and can go on from a log that is truncated at an entry.
+/// The first shard that no replica would hold after further `entries`; `None` if there is none, or
+/// the keyspace would be whole. `holds(member, span, truncation)` says whether a member has a span,
+/// and can go on from a log that is truncated at that entry.
 pub(in crate::replica) fn missing_shard<K: Kv>(
     state: &State<K>,
     entries: &[&Entry],

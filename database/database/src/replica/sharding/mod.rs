@@ -1,5 +1,13 @@
 //! The replica's work in a divided keyspace ([`shard_map`](crate::shard_map)).
 //!
+//! # Terms
+//! - The *rank* of a shard is its place in the map.
+//! - The *shared state* is what all members have: everything but the keys.
+//! - A *copy* fetches a shard from other members. For its last pages it *pauses* the applying of
+//!   entries.
+//! - A lost shard is *abandoned* when an operator gives it up. It then begins anew, without keys.
+//! - A *census* reads the store in idle steps, to count the bytes of each shard.
+//!
 //! # How the replica calls it
 //! The replica does not ask whether the keyspace is divided. It calls [`Sharding`], which has next
 //! to nothing to do for a whole one. Only this folder sees its fields.
@@ -88,8 +96,8 @@ use crate::shard_map::messages::{Request, Response, ShardMessage, ShardMessages}
 use crate::watch::Hub;
 use crate::{Consistency, Query};
 
-/// Once its responses have the size of so many pieces, a job leaves the other requests for later.
-/// Thousands of requests may become due together, each for a page.
+/// Once the responses of one job have this multiple of `piece_bytes`, it leaves the other requests
+/// for later. Thousands of requests may become due together, each for a page.
 const PIECES_AT_ONCE_MAX: usize = 4;
 
 #[derive(Default)]
@@ -231,8 +239,8 @@ impl Sharding {
         !self.copies.is_reviewed()
     }
 
-    /// Takes up the abandoned shards that damage has kept from this member. No entry may be applied
-    /// before that.
+    /// Makes this member hold the abandoned shards, without keys, that it could not take up earlier
+    /// because of damage. No entry may be applied before that has succeeded.
     pub fn prepare_batch<K: Kv>(&mut self, state: &mut State<K>) -> Result<(), Damaged> {
         if state.owes_abandoned {
             self.copies.abandon(&Span::ALL);
@@ -241,7 +249,8 @@ impl Sharding {
         if state.owes_abandoned { Err(Damaged) } else { Ok(()) }
     }
 
-    /// Follows the entry at `index`, which all members apply alike, if it has changed the map.
+    /// Reviews the copies if the entry at `index` has changed the map. This is called for the
+    /// changes that all members apply alike, and not in parts.
     pub fn follow_entry<K: Kv>(&mut self, state: &State<K>, index: Index) {
         if state.map.is_divided() && state.map.version == index {
             self.copies.review(state);
@@ -254,7 +263,8 @@ impl Sharding {
         self.watches.skip_to(hub, range.revision_before, revision);
     }
 
-    /// Follows a batch, before its events are published. The watches have those up to `published`.
+    /// Follows a batch, before its events are published. The watches have the events up to the
+    /// revision `published`. `denied` names the batch's transactions that lacked a permission.
     pub fn finish_batch<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -272,7 +282,7 @@ impl Sharding {
     }
 
     /// Gives up the unfinished copies while the store has gaps. Only keys that are complete up to
-    /// the store's revision can be repaired.
+    /// the store's revision can be repaired. `is_news` says that the damage is new.
     pub fn drop_copies_with_gaps<K: Kv>(&mut self, state: &mut State<K>, is_news: bool) {
         let State { store, holdings, map, .. } = state;
         let may_copy = is_news || !holdings.partial_in(&Span::ALL).is_empty();
@@ -283,8 +293,8 @@ impl Sharding {
         }
     }
 
-    /// Continues after a snapshot of the shared state, which has applied these proposals of this
-    /// node. The store was at the revision `seen` before.
+    /// Continues after a snapshot of the shared state. `sequences` are the numbers of this node's
+    /// proposals that the snapshot includes. The store was at the revision `seen` before.
     pub fn follow_snapshot<K: Kv>(&mut self, base: &mut Base<K>, seen: Revision, sequences: &[u64]) {
         for (span, revision) in expect_engine(base.state.abandoned()) {
             if revision > seen {
@@ -348,8 +358,8 @@ impl Sharding {
         self.sweep_delay.sweepable()
     }
 
-    /// Whether pages from this member's own store have left fetches that can go on, or requests of
-    /// other members wait only for their turn.
+    /// Whether a fetch for watches can go on at once, as after a page from this member's own store,
+    /// or a request of another member waits only for its turn.
     fn has_pages_due<K: Kv>(&self, state: &State<K>) -> bool {
         self.watches.has_work() || self.calls.has_due_request(state.point.index)
     }
@@ -393,7 +403,8 @@ impl Sharding {
         }
     }
 
-    /// Gives calls whose members have failed to the next ones.
+    /// Gives each of the calls with these numbers to its next member, because the present one has
+    /// failed.
     fn pass_on<K: Kv>(&mut self, base: &mut Base<K>, calls: Vec<u64>, out: &mut Output<Node>) {
         for number in calls {
             if let Some(ended) = self.calls.ask_next(&base.state, number) {
@@ -402,6 +413,7 @@ impl Sharding {
         }
     }
 
+    /// Hands the result of a call to the work that waits for it.
     fn end_call<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -426,6 +438,7 @@ impl Sharding {
 
     /// Answers requests whose entries are applied, and hands all messages to the node.
     fn deliver<K: Kv>(&mut self, base: &mut Base<K>, out: &mut Output<Node>) {
+        // The bytes of responses that this job may still make.
         let mut room = base.state.config.sharding.piece_bytes.saturating_mul(PIECES_AT_ONCE_MAX);
         loop {
             if let Some(message) = self.calls.take_local() {
@@ -442,6 +455,8 @@ impl Sharding {
         }
     }
 
+    /// Answers a request from this member's store, with a page of about `page_bytes` at most. The
+    /// response is `Lacking` if this member does not hold all keys of the request.
     fn serve<K: Kv>(&mut self, state: &mut State<K>, request: Request, page_bytes: u64) -> Response {
         let limit = page_sizes::limit(&request, &state.config.sharding);
         let bytes = page_bytes.min(limit as u64).max(1) as usize;

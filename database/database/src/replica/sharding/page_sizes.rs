@@ -23,7 +23,7 @@ const FIRST_BYTES: usize = 64 << 10;
 const LEAST_BYTES: usize = 16 << 10;
 /// The wait for a page doubles up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
-/// A page of a copy takes at most one in so many bytes that the quota has left.
+/// A page of a copy has at most the bytes that the quota has left, divided by this.
 const ROOM_DIVISOR: u64 = 8;
 
 /// A watch that is far behind gets pages of this multiple of the usual size. Each round trip has to
@@ -41,8 +41,9 @@ pub(super) fn limit(request: &Request, config: &ShardingConfig) -> usize {
     }
 }
 
-/// The most bytes of a page that this member is going to store. Under a small quota, the last pages
-/// before copying stops could otherwise fill the member.
+/// The most bytes of a page of a copy that the quota allows; `usize::MAX` for other requests, and
+/// if the quota sets no bound. Under a small quota, the last pages before copying stops could
+/// otherwise fill the member.
 pub(super) fn room<K: Kv>(request: &Request, state: &State<K>) -> usize {
     let quota = state.config.quota_bytes_max;
     if quota == 0 || !matches!(request, Request::Copy { .. }) || state.lacks_room_for_copies() {
@@ -51,7 +52,7 @@ pub(super) fn room<K: Kv>(request: &Request, state: &State<K>) -> usize {
     quota.saturating_sub(state.usage().bytes).div_ceil(ROOM_DIVISOR) as usize
 }
 
-/// A request for a page.
+/// A request for a page: to whom it went, when, and for how many bytes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Asked {
     pub member: NodeId,
@@ -59,10 +60,13 @@ pub(super) struct Asked {
     pub bytes: usize,
 }
 
-/// The next size starts from that of the request, so concurrent pages change it only once.
+/// What this member has learned about its links. A new size is computed from that of the request,
+/// not from the present size, so concurrent pages change it only once.
 #[derive(Default)]
 pub(super) struct PageSizes {
+    /// The size of the next page from each member.
     bytes: BTreeMap<NodeId, usize>,
+    /// How often the wait for each member's pages has been doubled.
     doublings: BTreeMap<NodeId, u32>,
 }
 

@@ -1,5 +1,8 @@
 //! Holds the sweep back for members that copy keys from this one, so that compactions do not remove
 //! the changes that they need next.
+//!
+//! A *pin* keeps the history from one revision on, until it expires. It has nothing to do with the
+//! shards that an operator pins.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +13,11 @@ use synod_storage::mvcc::{CopyCursor, Revision};
 use crate::replica::state::State;
 use crate::shard_map::messages::Response;
 
-/// A request holds the sweep for this multiple of the patience, so that a receiver can restart.
+/// A request holds the sweep for this multiple of the configured `patience`, so that a receiver can
+/// restart.
 const PINNED_PATIENCES: u32 = 4;
-/// The most pinned revisions. Beyond it the newest go, which the older ones cover for now.
+/// The most pinned revisions. Beyond that the highest is dropped: the lower pins keep its history
+/// too, for as long as they last.
 const PINS_MAX: usize = 4_096;
 
 /// The revisions that receivers need, each with the time until which it is kept.
@@ -29,10 +34,11 @@ impl Pins {
         state.store.hold_sweep("copies", pins.keys().next().copied());
     }
 
-    /// Pins what the receiver of this `response` needs next. Even a late pin helps: its next
-    /// attempt begins at a later revision.
+    /// Pins the history that the receiver of this `response` needs next, from its `cursor` on. Even
+    /// a pin that comes too late helps: the receiver's next attempt begins at a later revision.
     pub fn pin_for<K: Kv>(&mut self, state: &mut State<K>, cursor: &CopyCursor, response: &Response) {
-        // Only the sweep ends damage in compacted history, so each would wait for the other.
+        // A refusal that may be due to damage pins nothing. Only the sweep ends damage in compacted
+        // history, so the copy and the sweep would wait for each other.
         let needs_sweep = match response {
             Response::Lacking => state.store.is_damaged(),
             Response::Compacted(_) => state.store.is_damaged() && state.store.damage().has_gaps,
@@ -43,6 +49,7 @@ impl Pins {
         }
     }
 
+    /// Drops the pins that have expired, and lets the sweep go on to the lowest that is left.
     pub fn tick<K: Kv>(&mut self, state: &mut State<K>) {
         let Pins(pins) = self;
         let expired = pins.extract_if(.., |_, until| *until < state.now).count();

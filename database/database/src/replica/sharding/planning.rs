@@ -1,4 +1,7 @@
 //! Reports this member's load, and runs the [planner](crate::shard_map::planner).
+//!
+//! Every member lets its planner observe the members' reports. Only the leader asks it for a step,
+//! and has its node propose that.
 
 use std::time::Duration;
 
@@ -18,32 +21,34 @@ use crate::shard_map::planner::{MemberSignals, Planner, Quotas, ShardSignals, Si
 use crate::shard_map::{Assessment, AutoMode, Condition, Obstacles, Shard, ShardChange, ShardLoad, Step};
 use crate::{Alarm, AlarmKind};
 
-/// The reports of a member between two reports of its load.
+/// The interval between two reports of the load, as a multiple of `report_every`.
 const REPORTS_BETWEEN: u32 = 2;
-/// A member reports that it is cut off after this multiple of the time of silence. The leader may
-/// notice a loss later than this member.
+/// A member reports that it is cut off after this multiple of the configured `silence`. The leader
+/// may notice a loss later than this member.
 const CUT_OFF_SILENCES: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct Planning {
     pub sizes: Sizes,
     pub planner: Planner,
-    /// The next step and the obstacles to others, if this member leads.
+    /// The planner's next step, if this member leads.
     pub next: Option<Step>,
+    /// What keeps the planner from other steps, if this member leads.
     pub obstacles: Obstacles,
-    /// `None` unless this member leads.
+    /// The leader's view of the members, and its advice; `None` unless this member leads.
     pub assessment: Option<Assessment>,
     busy_keys: BusyKeys,
     /// When the next report of the load is due.
     due: Duration,
-    /// The number of the last one.
+    /// The sequence number of the last such report.
     sent: u64,
     /// Since when this member has been out of touch with a shard that the leader reaches.
     cut_off_since: Option<Duration>,
 }
 
 impl Planning {
-    /// Follows the map after a job. The planner waits for the members' figures about a new plan.
+    /// Follows the map after a job. After a new plan the load is reported at the next tick, because
+    /// the planner waits for the members' figures about that plan.
     pub fn follow_map<K: Kv>(&mut self, base: &mut Base<K>) {
         if self.sizes.follow_map(&mut base.state) {
             self.due = Duration::ZERO;
@@ -54,14 +59,17 @@ impl Planning {
         }
     }
 
-    /// Continues the census. Returns whether there is more to do.
+    /// Continues the census, which counts the bytes of the shards. Returns whether there is more to
+    /// do.
     pub fn idle<K: Kv>(&mut self, base: &mut Base<K>) -> bool {
+        // The result of a finished census is reported at the next tick.
         if may_take_census(base) && self.sizes.count(base) {
             self.due = Duration::ZERO;
         }
         may_take_census(base)
     }
 
+    /// Reports the load and runs the planner, if that is due.
     pub fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let state = &base.state;
         if state.leader != Some(state.config.me) {
@@ -104,6 +112,7 @@ impl Planning {
         }
     }
 
+    /// Measures this member's shards, and sends its report of the load to all members.
     fn report<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls) {
         let is_damaged = base.is_damaged();
         let Base { state, reports, .. } = base;
@@ -115,7 +124,8 @@ impl Planning {
         let room_bytes = state.room_bytes();
         let may_split = may_split(state, reports, room_bytes);
         let shards = self.sizes.measure(state, cut_bytes_min, may_split);
-        // The sample takes a minute, so it begins well before the planner needs it.
+        // The sample of busy keys takes a minute, so it begins at half the changes that the planner
+        // reacts to.
         let changes = shards.iter().map(|(_, load)| load.changes).fold(0, u64::saturating_add);
         let is_busy = state.auto == AutoMode::On && changes > state.config.sharding.planner.changes_min / 2;
         let fitness = Fitness {
@@ -180,7 +190,8 @@ fn is_cut_off<K: Kv>(state: &State<K>, reports: &Reports) -> bool {
     })
 }
 
-/// The figures of each shard, from the replicas that have reported since the last plan.
+/// The figures of each shard by rank, from the sound replicas that have reported since the last
+/// plan; `None` for a shard without such a report.
 pub(super) fn shard_loads<K: Kv>(Base { state, reports, .. }: &Base<K>) -> Vec<Option<ShardLoad>> {
     let mut loads: Vec<Option<ShardLoad>> = vec![None; state.map.shards.len()];
     let sound =
@@ -205,11 +216,13 @@ pub(super) fn shard_loads<K: Kv>(Base { state, reports, .. }: &Base<K>) -> Vec<O
     loads
 }
 
+/// The facts about the members and the shards from which the planner decides.
 fn signals<K: Kv>(base: &Base<K>) -> Signals {
     let Base { state, reports, .. } = base;
     let mut zones = reports.zones(state);
     let leader = state.leader.filter(|id| reports.is_in_touch(state, *id));
-    // A follower does not hold its own bad links against a member.
+    // A follower does not hold its own bad links against a member: one that the leader hears is
+    // sound.
     let of_leader = leader.filter(|id| *id != state.config.me).and_then(|id| reports.load_of(id));
     let condition = |id| match reports.condition(state, id) {
         Condition::Absent if of_leader.is_some_and(|load| load.in_touch.contains(&id)) => Condition::Sound,
@@ -239,8 +252,10 @@ fn signals<K: Kv>(base: &Base<K>) -> Signals {
     Signals { leader, members: members.collect(), shards: shards.collect() }
 }
 
+/// The most bytes that a member's store can have, if that is known to be below its quota.
+///
 /// A member with the alarm NOSPACE takes no puts, so it is full with whatever it has. That is all
-/// that the planner learns about the disk of an earlier program.
+/// that the planner learns about the disk of a member with an earlier program.
 fn room_bytes(load: &LoadReport, has_alarm: bool) -> Option<u64> {
     let held = load.shards.iter().map(|(_, shard)| shard.bytes).fold(0, u64::saturating_add);
     let reported = load.fitness.room_bytes;

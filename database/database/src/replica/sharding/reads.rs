@@ -1,8 +1,12 @@
 //! Reads of keys that other members hold, for clients and for decisions.
 //!
 //! A read takes the last entry that this member has applied, and reads all its ranges at the
-//! revision of that entry. The replicas answer once they have applied it too. If they have
-//! compacted that revision by then, the read begins again with a later one.
+//! revision of that entry, each by a [`Scan`]. The replicas answer once they have applied it too.
+//! If they have compacted that revision by then, the read begins again with a later one.
+//!
+//! A read for a decision answers no client. It gives the node the result of an operation's
+//! conditions, with which the node proposes the operation again (`decided.rs` at the root of the
+//! crate).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,8 +38,9 @@ const READS_MAX: usize = 50_000;
 pub(super) struct Reads {
     /// The number of the newest open read.
     last: u64,
+    /// The reads that have begun, by their numbers.
     open: BTreeMap<u64, Read>,
-    /// The open decisions, by the sequence numbers of their proposals.
+    /// The numbers of the open reads for decisions, by the sequence numbers of their proposals.
     decisions: BTreeMap<u64, u64>,
     /// Reads that begin at the end of the job, when the applied entries can be read.
     waiting: Vec<Read>,
@@ -51,22 +56,30 @@ struct Read {
     /// The revision after that entry.
     revision: Revision,
     scans: Vec<Scan>,
-    /// A replica has compacted up to here. The read begins again once this member has got there.
+    /// The compacted revision of a replica that no longer has the read's revision. The read begins
+    /// again once this member has got there.
     outrun: Option<Revision>,
+    /// When the read fails. Each page that arrives moves this time on.
     deadline: Duration,
 }
 
+/// What a read is for.
 enum Purpose {
     Range(RangeRequest),
     /// The first keys of a span, as the request wants them.
     Page(Span, RangeRequest),
-    /// With a caller, see [`Job::DoubtfulLeaseKeys`](crate::node::Job::DoubtfulLeaseKeys).
+    /// The keys of a lease. With a [`Need`], only those that its caller may lack the access to; see
+    /// [`Job::DoubtfulLeaseKeys`](crate::node::Job::DoubtfulLeaseKeys).
     LeaseKeys(LeaseId, Option<Need>),
-    /// A transaction that only reads: first its conditions, then the ranges on its path.
+    /// A transaction that only reads: first its conditions, then the ranges on its path. The
+    /// decision is `None` until the conditions have been read.
     Txn(Operation, Option<Decision>),
+    /// The decision about a proposal of this node.
     Decision {
         caller: Caller,
         operation: Operation,
+        /// Whether the keys of the operation's leases are read too, to check that the caller may
+        /// write them. It is set when the read begins.
         checks_leases: bool,
     },
 }
@@ -141,7 +154,7 @@ impl Reads {
         self.add(state, id, Purpose::LeaseKeys(lease, Some(need)), Consistency::Linearizable);
     }
 
-    /// Begins to decide about a proposal of this node, in place of an earlier attempt.
+    /// Begins to decide about a proposal of this node, unless an attempt is under way.
     pub(super) fn begin_decision<K: Kv>(
         &mut self,
         state: &State<K>,
@@ -203,6 +216,8 @@ impl Reads {
         }
     }
 
+    /// Opens a read with scans of these ranges, and of the keys of these leases. A range that names
+    /// a future or a compacted revision ends the read with that error.
     fn scan<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -277,6 +292,7 @@ impl Reads {
         Some(read)
     }
 
+    /// Takes the response for one part of a scan of the read with this `number`.
     pub(super) fn take_page<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -301,6 +317,7 @@ impl Reads {
                 read.deadline = deadline;
                 self.advance(base, calls, number, out);
             }
+            // The client has named this revision, so no later one can stand in for it.
             Some(Response::Compacted(compacted)) if scan.request.revision > 0 => {
                 let error = StoreError::Compacted { requested: scan.request.revision, compacted };
                 if let Some(read) = self.close(number) {
@@ -347,6 +364,8 @@ impl Reads {
                     outcome => unreachable!("expected the outcome of a transaction, found {outcome:?}"),
                 }
             }
+            // The conditions have been read. The ranges on the resulting path follow, at the same
+            // revision.
             Purpose::Txn(operation, open) => {
                 let path = &open.insert(decide(operation, &found)).path;
                 let range = |step| if let Step::Range(request) = step { Some(request.clone()) } else { None };
@@ -376,6 +395,8 @@ impl Reads {
         reply(&read, answer, out);
     }
 
+    /// Gives up the reads that are late, restarts those that cannot be finished as they are, and
+    /// repeats the failed requests of the others.
     pub(super) fn tick<K: Kv>(&mut self, base: &mut Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         for number in self.open.keys().copied().collect::<Vec<_>>() {
             let Some(read) = self.open.get_mut(&number) else { continue };
@@ -386,6 +407,7 @@ impl Reads {
             let has_caught_up = read.outrun.is_some_and(|compacted| compacted <= base.state.store.revision());
             let fits_map = read.scans.iter_mut().all(|scan| scan.retry(&base.state.map));
             let lacks_leader = read.is_serializable && base.state.leader.is_none();
+            // Without a leader, the replicas may never apply the entry at which the read has begun.
             let is_too_new = lacks_leader && read_point(base, true).index < read.index;
             if !is_late && !has_caught_up && fits_map && !is_too_new {
                 self.advance(base, calls, number, out);
@@ -478,8 +500,10 @@ fn first_forbidden<'k>(
     kvs.map(|kv| KeyRange::key(kv.key.clone())).find(|key| rights.write(key).is_err())
 }
 
+/// Tells the client that no replica answers.
 fn give_up<K: Kv>(state: &State<K>, read: &Read, out: &mut Output<Node>) {
     out.reply(read.id, Reply::ShardError(ShardError::Unreachable));
+    // The proposal is reported as applied, so that the node no longer keeps it pending.
     if matches!(read.purpose, Purpose::Decision { .. }) {
         let applied = Applied { index: state.point.index, sequences: vec![read.id.0], ..Applied::default() };
         out.done(Done::Applied(applied));

@@ -1,8 +1,9 @@
 //! The results of this node's changes, from the members that have applied them.
 //!
-//! A replica keeps the result of each part that it applies for a while. The origin applies the same
-//! entry with the same map, so it knows the parts, and fetches those that it lacks. If no replica
-//! has one any more, the client hears that the outcome is unknown.
+//! A change has one *part* for each shard that it concerns. A replica keeps the result of each part
+//! that it applies for a while. The *origin*, which has proposed the change, applies the same entry
+//! with the same map. So it knows the parts, and fetches those that it lacks. If no replica has one
+//! any more, the client hears that the outcome is unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,17 +22,19 @@ use crate::replica::batch::Batch;
 use crate::replica::state::State;
 use crate::shard_map::messages::{Request, Response};
 
-/// Results are kept for this multiple of the patience of their origins, which may lag.
+/// Results are kept for this multiple of the configured `patience`, since their origins may lag.
 const KEPT_PATIENCES: u32 = 3;
 /// The memory of a kept result beside its bytes.
 const KEPT_BYTES: usize = 128;
 
 #[derive(Default)]
 pub(super) struct Results {
-    /// The results by entry and start of the shard.
+    /// The results that are kept for other members, by their entry and the first key of their
+    /// shard.
     kept: BTreeMap<(Index, Bytes), Kept>,
     /// The sum of their [`Kept::memory_bytes`].
     kept_bytes: usize,
+    /// This node's changes that wait for results, by their entries.
     awaited: BTreeMap<Index, Awaited>,
 }
 
@@ -53,18 +56,25 @@ struct Awaited {
     id: RequestId,
     revision: Revision,
     operation: Operation,
-    /// The parts by the starts of their shards.
+    /// The results so far, by the first keys of their shards.
     known: BTreeMap<Bytes, Part>,
+    /// The parts to fetch. They stay here when they have come, because calls name them by their
+    /// places.
     lacked: Vec<Lacked>,
+    /// When the client hears that the outcome is unknown. Each response with data moves this time
+    /// on.
     deadline: Duration,
 }
 
+/// A part whose result is fetched from other members.
 struct Lacked {
+    /// The first key of its shard.
     start: Bytes,
     /// The members that held the shard at the entry.
     members: Vec<NodeId>,
+    /// The bytes of the encoded result that have arrived so far.
     received: Vec<u8>,
-    /// All members have failed. They are asked again at the next tick.
+    /// Whether all members have failed. They are asked again at the next tick.
     has_failed: bool,
 }
 
@@ -108,6 +118,7 @@ impl PartResult {
         }
     }
 
+    /// The part or the store's error; `None` for an error that has no form here.
     fn into_result(self) -> Option<Result<Part, StoreError>> {
         Some(match self {
             PartResult::Done(part) => Ok(part),
@@ -124,10 +135,12 @@ impl PartResult {
     }
 }
 
+/// The reply for a change whose result cannot be had. A timeout leaves its outcome open.
 const UNKNOWN_OUTCOME: Reply = Reply::Refused(Refusal::TimedOut { leader_known: true });
 
 impl Results {
-    /// Keeps the results of another member's change.
+    /// Keeps the results of another member's change, one for each of the `spans`. If the store has
+    /// refused the change, each gets that error.
     pub fn keep<K: Kv>(
         &mut self,
         state: &State<K>,
@@ -151,6 +164,8 @@ impl Results {
         }
     }
 
+    /// Answers a request for the result in the shard that begins at `start`, with its bytes from
+    /// `offset` on.
     pub fn serve(&self, entry: Index, start: Bytes, offset: u64, bytes_max: usize) -> Response {
         let Some(Kept { encoded: kept, .. }) = self.kept.get(&(entry, start)) else {
             return Response::Lacking;
@@ -160,7 +175,9 @@ impl Results {
         Response::Result { bytes: kept.slice(from..to), is_last: to == kept.len() }
     }
 
-    /// Answers a change of this node's once the results of the shards in `lacked` have come.
+    /// Answers a change of this node's once the results of the shards with the ranks in `lacked`
+    /// have come. `known` has the parts that this member has applied itself, or its store's
+    /// refusal.
     pub fn gather<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -201,6 +218,7 @@ impl Results {
         }
     }
 
+    /// Asks for the rest of the result at the place `part` among the lacked ones of an entry.
     fn fetch<K: Kv>(&self, base: &Base<K>, calls: &mut Calls, entry: Index, part: usize) {
         let Some(awaited) = self.awaited.get(&entry) else { return };
         let Lacked { start, members, received, .. } = &awaited.lacked[part];
@@ -210,6 +228,7 @@ impl Results {
         calls.call(&base.state, Owner::Result { entry, part }, members, entry, request);
     }
 
+    /// Takes the response to such a request, and answers the client once all results are there.
     pub fn take<K: Kv>(
         &mut self,
         base: &Base<K>,
@@ -248,6 +267,7 @@ impl Results {
         self.awaited.remove(&entry);
     }
 
+    /// Drops old results, gives up the changes that are overdue, and repeats the failed requests.
     pub fn tick<K: Kv>(&mut self, base: &Base<K>, calls: &mut Calls, out: &mut Output<Node>) {
         let now = base.state.now;
         self.drop_while(|_, until| until < now);
@@ -290,6 +310,7 @@ impl Results {
     }
 }
 
+/// The client's reply from all parts, in the order of their keys. Every part has the same path.
 fn reply(operation: &Operation, revision: Revision, parts: BTreeMap<Bytes, Part>) -> Reply {
     let path = parts.values().next().map(|part| part.path.clone()).unwrap_or_default();
     let results = parts.into_values().map(|part| part.results).collect();

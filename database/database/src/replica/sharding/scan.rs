@@ -21,7 +21,9 @@ pub(super) struct Scan {
     pub lease: Option<LeaseId>,
     /// One for each shard that the range touched when the scan began, in the order of reading.
     parts: Vec<ScanPart>,
+    /// The keys that have been read and may be in the answer.
     kvs: Vec<KeyValue>,
+    /// The number of all keys of the parts that have been counted.
     count: i64,
     /// For a scan of one page ([`Scan::page`]), the bytes that the page still has room for.
     bytes_left: Option<usize>,
@@ -106,8 +108,8 @@ impl Scan {
         self.parts.iter().filter(|part| part.state != PartState::Done).map(|part| map.rank(&part.span.start))
     }
 
-    /// The requests to send now. `can_narrow` says whether the replicas of a shard know
-    /// [`Request::Narrowed`].
+    /// The requests to send now. They read at `revision`, unless the scan's request names its own.
+    /// `can_narrow` says whether the replicas of the shard with a rank know [`Request::Narrowed`].
     pub fn requests(
         &mut self,
         revision: Revision,

@@ -13,7 +13,7 @@ use crate::shard_map::messages::{EventsRequest, PageRequest, Response, bytes_of}
 
 /// The most keys in a page that is read backward. Their size is known only afterwards.
 const BACKWARD_KEYS_MAX: u64 = 64;
-/// The keys that are read for a narrowed page have the bytes of at most so many pages.
+/// For one narrowed page, at most the bytes of this many usual pages are read.
 const NARROWED_PAGES_MAX: usize = 4;
 
 /// The first or the last keys of a span.
@@ -24,7 +24,8 @@ pub(super) fn page<K: Kv>(state: &State<K>, mut asked: PageRequest, bytes_max: u
     read_page(state, asked, bytes_max).map_or_else(refusal, Response::Page)
 }
 
-/// Those of the first keys of a range that can be in the answer to its request.
+/// A *narrowed* page: those of the first keys of a range that can still be in the answer, after the
+/// request's filters, order and limit. With `counts`, it has the count of the whole range.
 pub(super) fn narrowed<K: Kv>(
     state: &State<K>,
     request: &RangeRequest,
@@ -56,6 +57,7 @@ pub(super) fn narrowed<K: Kv>(
         found.kvs.extend(page.kvs);
         found = part.answer_from(found.kvs, count);
 
+        // Further keys are read while the narrowed page is less than half full.
         let reads_on = room > 0 && found.kvs.iter().map(bytes_of).sum::<usize>() < bytes_max / 2;
         match last {
             Some(last) if reads_on => asked.span.start = successor(&last),
@@ -83,8 +85,9 @@ pub(super) fn events<K: Kv>(state: &mut State<K>, request: &EventsRequest, page_
     }
 }
 
-/// The page of some parts of a span at a cursor with their history, without changes after `until`.
-/// The receiver keeps the position, so any replica can give the next page.
+/// The next page of a copy of `span`, from `cursor` on. It has only the keys of `parts`, with their
+/// history up to the revision `until`. The receiver keeps the cursor, so any replica can give the
+/// next page.
 pub(super) fn copy<K: Kv>(
     state: &State<K>,
     span: &Span,
@@ -97,6 +100,7 @@ pub(super) fn copy<K: Kv>(
     state.store.view().copy_part(span, parts, cursor, until, bytes_max).map_or_else(refusal, Response::Copy)
 }
 
+/// The response after an error of the store. A fatal error other than damage ends the member.
 fn refusal(error: StoreError) -> Response {
     match error {
         StoreError::Compacted { compacted, .. } => Response::Compacted(compacted),
@@ -113,6 +117,7 @@ fn read_page<K: Kv>(
     let PageRequest { span, revision, limit, keys_only, backward, counts } = asked;
     let view = state.store.view().with_count_cache(state.holdings.counts.clone());
     let mut request = RangeRequest { range: span.into(), revision, keys_only, ..RangeRequest::default() };
+    // The limit 0 asks only for the count. Neither that nor a single key needs pages.
     if limit == 0 || request.range.is_single() {
         return view.range(&RangeRequest { count_only: limit == 0, ..request });
     }
@@ -125,6 +130,7 @@ fn read_page<K: Kv>(
         return Ok(page);
     }
 
+    // `u64::MAX` stands for all keys, for which a range request has the limit 0.
     request.limit = i64::try_from(limit).unwrap_or(0);
     let page = view.range_page(&request, &RangeCursor::default(), bytes_max)?;
     let is_whole = page.next.is_none() && (page.kvs.len() as u64) < limit;

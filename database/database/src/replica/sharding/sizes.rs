@@ -1,8 +1,9 @@
 //! The sizes and the loads of the shards in this member's store.
 //!
-//! The store counts the bytes of each shard, after one census for each change of the boundaries.
-//! The census also shows where a shard should be split. That knowledge ages as the shard grows, so
-//! the census is repeated for a large shard that has grown by a quarter.
+//! After each change of the boundaries, a *census* reads the store in idle steps and counts the
+//! bytes of each shard. From then on the store keeps these sums up to date. The census also finds
+//! each shard's *cut*, the key at which a split would halve it. That knowledge ages as the shard
+//! grows, so the census is repeated for a large shard that has grown by a quarter.
 
 use std::time::Duration;
 
@@ -17,17 +18,17 @@ use crate::shard_map::{ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
 const STEP_ENTRIES: usize = 1_000;
-/// A new rate of changes counts as one in so many.
+/// The rate of changes is a moving average, in which a new measurement has the weight 1 in this.
 const RATE_SAMPLES: u64 = 8;
-/// A rate is the number of changes in so many seconds, so that a low one is not rounded away.
+/// A rate is the number of changes in this many seconds, so that a low one is not rounded away.
 const RATE_SECONDS: u64 = 1_000;
 const RATE_MILLIS: u64 = RATE_SECONDS * 1_000;
 
 #[derive(Default)]
 pub(super) struct Sizes {
-    /// The plan to which `shards` belong.
+    /// The entry of the plan to which `shards` belong.
     planned: Index,
-    /// By rank.
+    /// The figures of each shard, in the order of the map.
     shards: Vec<Measured>,
     /// When the shards were last measured, and when the period of their peaks began.
     measured_at: Duration,
@@ -37,7 +38,7 @@ pub(super) struct Sizes {
 #[derive(Clone, Default)]
 struct Measured {
     span: Span,
-    /// `None` until it is counted.
+    /// The shard's bytes in this store; `None` until they are counted.
     bytes: Option<u64>,
     /// The most bytes in this period.
     peak: u64,
@@ -69,7 +70,8 @@ impl Measured {
 }
 
 impl Sizes {
-    /// Begins a census if the boundaries have changed. Returns whether there is a new plan.
+    /// Begins a census if the boundaries have changed, or the store counts no spans. Returns
+    /// whether there is a new plan, or the store had to begin counting.
     pub fn follow_map<K: Kv>(&mut self, State { map, store, .. }: &mut State<K>) -> bool {
         if self.planned == map.planned && !store.counted_starts().is_empty() {
             return false;
@@ -78,6 +80,7 @@ impl Sizes {
         self.planned = map.planned;
         let starts = || map.shards.iter().map(|shard| &shard.start);
         if !starts().eq(store.counted_starts()) {
+            // A shard whose boundaries are unchanged keeps its figures.
             let known = |span: &Span| {
                 let rank = self.shards.binary_search_by(|shard| shard.span.start.cmp(&span.start)).ok()?;
                 let shard = &self.shards[rank];
@@ -104,6 +107,7 @@ impl Sizes {
 
     /// Continues the census. Returns whether this step has ended it.
     pub fn count<K: Kv>(&mut self, Base { state, impairment, .. }: &mut Base<K>) -> bool {
+        // The outer `None` means damage, and the inner one a census that is not finished.
         let Some(Some(census)) = impairment.upkeep(state.store.census_step(STEP_ENTRIES)) else {
             return false;
         };

@@ -38,7 +38,8 @@ impl<K: Kv> Replica<K> {
         (persisted.index, &persisted.held)
     }
 
-    /// Whether no other member has some of this one's keys.
+    /// Whether this member is the only one in the cluster, or the only replica of at least one
+    /// shard.
     #[doc(hidden)]
     pub fn has_only_copy(&self) -> bool {
         let me = self.node();
@@ -156,7 +157,8 @@ impl<K: Kv> Replica<K> {
         shard_loads(&self.base)
     }
 
-    /// The share of its quota that the shards of each member in touch take, in percent.
+    /// For each member that is in touch and has reported a quota, the share of it that its shards
+    /// take, in percent.
     #[doc(hidden)]
     pub fn fills(&self) -> BTreeMap<NodeId, u64> {
         let fill = |id| {
@@ -198,7 +200,7 @@ impl<K: Kv> Replica<K> {
         self.sharding.planning.assessment.as_ref()
     }
 
-    /// The step that this member's planner has taken since the last call.
+    /// The reason for the step that this member's planner has taken since the last call.
     pub fn take_last_step(&mut self) -> Option<Reason> {
         self.sharding.planning.planner.taken.take()
     }

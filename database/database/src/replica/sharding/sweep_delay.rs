@@ -32,6 +32,7 @@ impl SweepDelay {
         let mut allowed = self.allowed.unwrap_or(0);
         if compacted > self.waiting.back().map_or(allowed, |last| last.revision) {
             let due = state.now + state.config.sharding.sweep_delay;
+            // A later compaction within the same tick replaces the earlier one.
             self.waiting.pop_back_if(|last| last.due == due);
             self.waiting.push_back(Delayed { revision: compacted, due });
         }
@@ -47,7 +48,7 @@ impl SweepDelay {
         }
     }
 
-    /// The last compaction that the sweep may carry out now.
+    /// The last compaction that the sweep may carry out now; `Revision::MAX` if none is delayed.
     pub fn sweepable(&self) -> Revision {
         match self.allowed {
             Some(allowed) if !self.waiting.is_empty() => allowed,

@@ -9,17 +9,21 @@ use crate::replica::base::Base;
 use crate::replica::state::State;
 use crate::shard_map::Shard;
 
-/// In a divided keyspace, a persist is due after the log's bound divided by this, at the latest.
+/// In a divided keyspace, a persist is due at the latest when the bytes that are not durable exceed
+/// `log_bytes_max` divided by this.
 const LOG_BYTES_DIVISOR: usize = 16;
 
-/// Begins to persist if the leader of a divided keyspace waits for that: after a plan, after a
-/// copy, and before the log is full.
+/// Begins to make the store durable if the leader of a divided keyspace waits for that: after a
+/// plan, after a copy, and before the log is full. The leader goes only by what members have on
+/// disk.
 pub(super) fn persist_holdings<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>) {
     base.note_persisted(out);
     let State { config, map, holdings, .. } = &base.state;
     let persisted = &holdings.persisted;
     let bytes_max = config.persist_bytes.min(config.sharding.log_bytes_max / LOG_BYTES_DIVISOR);
-    // The truncation point may pass a new copy before the leader has counted it.
+    // The leader counts a new copy only if it is durable up to the point where the log is
+    // truncated. That point may move on before the leader has counted the copy, which must then
+    // persist again.
     let is_awaited = |shard: &Shard| shard.replicas != shard.target && shard.target.contains(&config.me);
     let is_due = persisted.index < map.planned
         || (persisted.index < map.truncation && map.shards.iter().any(is_awaited))
@@ -31,6 +35,7 @@ pub(super) fn persist_holdings<K: Kv>(base: &mut Base<K>, out: &mut Output<Node>
     }
 }
 
+/// Whether the census, which counts the bytes of the shards, can take a step now.
 pub(super) fn may_take_census<K: Kv>(base: &Base<K>) -> bool {
     base.state.store.has_census() && base.impairment.allows_upkeep()
 }

@@ -1,11 +1,14 @@
 //! Fetches the events of watches whose keys other members hold.
 //!
-//! The hub says which watches are due (`watch/hub/remote.rs`). They wait in *lanes*: one for each
-//! run of shards, so that a shard which is away stalls no other watch. A lane has one *fetch* at a
-//! time, for all its watches that are at about the same revision. The fetch reads pages of history
-//! from each shard that may have changed, and lets the events out up to the revision that all of
-//! these shards have reached. Each *part* has its next page under way until a whole one waits for
-//! the other parts. So a fetch holds two pages for each part, or one revision if that is larger.
+//! The hub says which watches are *due*, because their keys may have changed
+//! (`watch/hub/remote.rs`). They wait in *lanes*: one for each run of shards, so that a shard which
+//! is away stalls no other watch. A lane has one *fetch* at a time, for all its watches that are at
+//! about the same revision.
+//!
+//! A fetch reads pages of history from each shard that may have changed, in one or more *parts*. It
+//! *lets out* the events, that is, feeds them to the watches, up to the revision that all parts
+//! have reached. A part that is ahead reads on until it has a whole page waiting for the others. So
+//! a fetch holds two pages for each part, or one revision if that is larger.
 //!
 //! A page costs its source a walk through the changes of all its keys. So a part is all shards that
 //! one member is asked for, and a fetch over many shards has as few parts as it can.
@@ -35,7 +38,8 @@ const SHARED_REVISIONS: Revision = 1_000;
 const SPANS_BYTES_MAX: usize = 16 << 10;
 /// A part takes no further shard once its spans have this number of bytes.
 const PART_BYTES_MAX: usize = 4 * SPANS_BYTES_MAX;
-/// Up to so many shards are parts of their own, whose calls go on to the next replica by themselves.
+/// If there are at most this many shards, each is a part of its own, whose calls go on to the next
+/// replica by themselves.
 const SEPARATE_SHARDS_MAX: usize = 2;
 /// The parts of a fetch share the size of this many pages.
 const FETCH_PAGES: usize = 4;
@@ -45,7 +49,7 @@ const TURN_ENTRIES: u64 = 2_048;
 
 #[derive(Default)]
 pub(super) struct Watches {
-    /// The plan to which all ranks refer.
+    /// The entry of the plan to which all ranks of shards refer.
     planned: Index,
     /// The last revision whose changes are noted.
     noted: Revision,
@@ -54,6 +58,7 @@ pub(super) struct Watches {
     /// The last revision that may have changed all shards.
     all_changed: Revision,
     lanes: BTreeMap<LaneKey, Lane>,
+    /// The number of the newest fetch.
     last_fetch: u64,
     /// Whether a lane can go on without waiting for a response or a tick.
     has_work: bool,
@@ -61,6 +66,7 @@ pub(super) struct Watches {
 
 #[derive(Default)]
 struct Lane {
+    /// The due watches that are not in the fetch, with the one that has waited longest first.
     waiting: Vec<Serial>,
     fetch: Option<Fetch>,
 }
@@ -75,17 +81,18 @@ struct Fetch {
     /// The entry that a replica has to apply for that revision.
     entry: Index,
     parts: Vec<Part>,
-    /// A part has failed. It is asked for again after the next tick.
+    /// Whether a part has failed. It is asked for again after the next tick.
     is_stalled: bool,
 }
 
 /// The share of some shards in a fetch.
 struct Part {
     ranks: Vec<usize>,
-    /// Without a source the part has one shard, and any replica is asked.
+    /// The member to ask. With `None` the part has one shard, and any replica is asked.
     source: Option<Source>,
     /// The request for the next page.
     request: EventsRequest,
+    /// Whether a call for that page is under way.
     is_asked: bool,
     /// Whether it may ask for a page before the other parts have reached it.
     reads_ahead: bool,
@@ -101,7 +108,8 @@ struct Source {
 }
 
 impl Part {
-    /// `from` is the first revision that its fetch has not let out.
+    /// Whether the part's next page should be requested now. `from` is the first revision that its
+    /// fetch has not let out.
     fn needs_page(&self, from: Revision) -> bool {
         let EventsRequest { from: next, to, bytes_max, .. } = &self.request;
         let bytes = |(_, event): &(u32, Event)| Event::OWN_BYTES + bytes_of(std::slice::from_ref(event));
@@ -126,6 +134,7 @@ impl Watches {
             return self.note_unknown_changes(&mut base.hub, revision);
         }
         self.noted = revision;
+        // No watch needs the details. One that begins later takes all shards for changed.
         if !base.hub.has_remote() {
             self.all_changed = revision;
             return;
@@ -155,14 +164,15 @@ impl Watches {
         }
     }
 
-    /// Notes that the revisions up to this one have changed no key that is still watched.
+    /// Notes that the revisions after `before` and up to `revision`, which an entry has added by
+    /// giving up a shard, have changed no key that is still watched.
     pub fn skip_to(&mut self, hub: &mut Hub, before: Revision, revision: Revision) {
         self.note_unknown_changes(hub, before);
         self.noted = revision;
     }
 
-    /// Makes watches local or remote, as the held keys require. The local ones have been given the
-    /// events up to `published`.
+    /// Makes watches local if this member holds all their keys, and remote otherwise. The local
+    /// ones have been given the events up to `published`.
     pub fn sort<K: Kv>(&mut self, base: &mut Base<K>, published: Revision) {
         let revision = base.state.store.revision();
         self.note_unknown_changes(&mut base.hub, revision);
@@ -202,6 +212,7 @@ impl Watches {
         self.has_work
     }
 
+    /// Puts due watches into their lanes, unless they have ended.
     fn enqueue<K: Kv>(&mut self, base: &Base<K>, due: impl IntoIterator<Item = Serial>) {
         for serial in due {
             let Some(wanted) = base.hub.wanted(serial) else { continue };
@@ -217,6 +228,8 @@ impl Watches {
         let Watches { lanes, changed, all_changed, last_fetch, .. } = self;
         let Some(lane) = lanes.get_mut(&key).filter(|lane| lane.fetch.is_none()) else { return };
 
+        // The revision from which the first watch needs events. The watches near it leave the
+        // queue.
         let mut near = None;
         let mut watches = BTreeSet::new();
         let mut spans = Vec::new();
@@ -245,6 +258,7 @@ impl Watches {
         let request = EventsRequest { spans: keys, from: EventCursor::at(from), to, prev_kv, bytes_max: 0 };
         let mut parts = divide(base, &ranks, &request, &BTreeSet::new());
 
+        // Each part gets a whole page, unless there are more parts than `FETCH_PAGES`.
         let pages = if key.is_old { LAGGING_PAGES } else { 1 };
         let page_bytes = base.state.config.sharding.page_bytes.saturating_mul(pages);
         let parts_per_page = parts.len().div_ceil(FETCH_PAGES).max(1);
@@ -273,6 +287,7 @@ impl Watches {
         }
     }
 
+    /// Takes the response for the part at `place` in the fetch with this `number`.
     pub(super) fn take_events<K: Kv>(
         &mut self,
         base: &mut Base<K>,
@@ -282,7 +297,8 @@ impl Watches {
         response: Option<Response>,
         out: &mut Output<Node>,
     ) {
-        // A fetch ends early for waiting watches, and would drop what it has read ahead.
+        // Parts read ahead only while no other watch waits in the lane. Otherwise the fetch ends
+        // early, and would drop what it has read ahead.
         let is_alone = self.lanes.get(&key).is_some_and(|lane| lane.waiting.is_empty());
         let Some(fetch) = self.open_fetch(key).filter(|fetch| fetch.number == number) else { return };
         let part = &mut fetch.parts[place];
@@ -300,8 +316,10 @@ impl Watches {
                 part.events.extend(events);
                 self.let_out(base, key, out);
             }
-            // The watches get the earlier events first. Then the part is asked again.
+            // The part has made no progress, but is ahead of the fetch. The watches get the earlier
+            // events first, and then the part is asked again.
             _ if part.request.from.revision > fetch.from => {}
+            // The part's only source cannot help, so its shards are shared out among other members.
             None | Some(Response::Compacted(_)) if let Some(source) = &part.source => {
                 let mut failed = source.failed.clone();
                 failed.insert(source.member);
@@ -312,7 +330,9 @@ impl Watches {
                 fetch.parts.extend(parts);
             }
             Some(Response::Compacted(compacted)) => {
-                // A replica keeps compacted history for a moment, so the later watches may go on.
+                // The replicas have compacted this history, so the watches that need it end. A
+                // replica keeps compacted history for a moment, so those that need only later
+                // revisions may go on.
                 let from = part.request.from.revision;
                 let mut outputs = HubOutput::new();
                 for serial in fetch.watches.clone() {
@@ -338,7 +358,7 @@ impl Watches {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
         let Some(fetch) = &mut lane.fetch else { return };
 
-        // The first revision that cannot be let out yet.
+        // `end` is the first revision that cannot be let out yet.
         let last = fetch.to;
         let reached = fetch.parts.iter().map(|part| part.request.from.revision);
         let end = if follows_fastest { reached.max() } else { reached.min() };
@@ -364,6 +384,8 @@ impl Watches {
         }
         reply_to_watches(outputs, out);
 
+        // The fetch ends when it is complete, when other watches wait for their turn, or when none
+        // of its watches needs the next revision.
         let needs_next = |serial: &Serial| base.hub.wanted(*serial).is_some_and(|wanted| wanted.from == end);
         if end > last || !lane.waiting.is_empty() || !fetch.watches.iter().any(needs_next) {
             self.end_fetch(base, key);
@@ -424,7 +446,8 @@ fn take_page<'e>(events: &mut &'e [Event], bytes_max: usize) -> &'e [Event] {
     events.split_off(..taken).expect("so many were counted")
 }
 
-/// Divides a request for the keys of some shards into parts, without the members that have `failed`.
+/// Divides a request for the keys of some shards into parts. No member that has `failed` becomes
+/// the source of a part.
 fn divide<K: Kv>(
     base: &Base<K>,
     ranks: &[usize],
@@ -454,7 +477,8 @@ fn divide<K: Kv>(
     parts
 }
 
-/// Makes a part without a source from as many of the `left` ranks as fit into one request.
+/// Makes a part without a source from as many of the ranks in `left` as fit into one request, and
+/// removes them there.
 fn take_part(map: &ShardMap, left: &mut &[usize], request: &EventsRequest) -> Part {
     let mut ranks = Vec::new();
     let mut spans = Vec::new();
