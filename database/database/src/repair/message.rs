@@ -10,25 +10,28 @@ use crate::Level;
 use crate::codec::{record, variants};
 use crate::repair::remnant::MissingEntries;
 
-/// A message between replicas about a repair. It may be lost, repeated and delayed.
+/// A message between members about a repair. It may be lost, repeated and delayed.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct RepairMessage(pub(crate) Repair);
 
-/// A response names its question by a hash. A question means the same in every life of its sender,
-/// so a late response to an equal one is right, too.
+/// The content of a [`RepairMessage`].
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Repair {
+    /// A damaged store's question about its lost data, as the store has encoded it.
     Question(Bytes),
+    /// The response to the question with this hash ([`name_of`]). A question means the same in
+    /// every life of its sender, so a late response to an equal one is right, too.
     Response(u64, Response),
-    /// This one and the next are between nodes.
+    /// A node asks the nodes of its peers for entries that its log has lost.
     EntriesWanted(MissingEntries),
-    /// The entries have the form of an append to the log.
+    /// The response to that request, with entries in the form of an append to the log.
     Entries(MissingEntries, Bytes),
     /// From a node to its own replica: the members as of the commit index.
     Members(Configuration),
-    /// This one and the next replace a damaged store (`replica/damage/replacement.rs`).
+    /// A request for a chunk of the snapshot that is to replace a damaged store
+    /// (`replica/damage/replacement.rs`).
     ChunkWanted(ChunkRequest),
-    /// `None` if the sender cannot give it.
+    /// The response to that request; `None` if the sender cannot give the chunk.
     Chunk(ChunkRequest, Option<StoreChunk>),
 }
 
@@ -39,23 +42,28 @@ pub(crate) struct ChunkRequest {
     pub snapshot: Option<Index>,
     /// The last entry that the damaged member had applied when the transfer began.
     pub applied: Index,
+    /// Where the chunk begins; empty for the first one.
     pub cursor: Bytes,
 }
 
+/// A chunk of a sound member's snapshot.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct StoreChunk {
+    /// The last entry of the snapshot.
     pub point: SnapshotMeta,
     pub data: Bytes,
     /// The cursor of the next chunk; `None` in the last one.
     pub next: Option<Bytes>,
 }
 
+/// A member's response to a [`Repair::Question`].
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Response {
+    /// The answer, which the asking store decodes.
     Found(Bytes),
-    /// The sender has not applied that much yet.
+    /// The sender has not yet applied the entries that the question is about.
     Later,
-    /// The sender does not have it, or cannot read it.
+    /// The sender does not have the data, or cannot read it.
     Lacking(Standing),
     /// The member counts as silent: the node has no link to it, it runs an older version, or it has
     /// lost its data.
@@ -65,10 +73,12 @@ pub(crate) enum Response {
 /// What a member that cannot help says about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Standing {
+    /// The last entry that it has applied.
     pub applied: Index,
     /// Whether it knows of no damage of its own.
     pub is_sound: bool,
-    /// The last entry that depends on a value which it has asked everybody for in vain; 0 for none.
+    /// The last entry at which it was stuck, because the entry depends on a value for which it had
+    /// asked all members in vain; 0 for none.
     pub stuck_at: Index,
 }
 
@@ -88,7 +98,8 @@ variants!(Repair {
 variants!(Response { 0 => Found(answer), 1 => Later, 2 => Lacking(standing), 3 => Unreachable });
 
 impl RepairMessage {
-    /// The response that stands for a question which cannot be sent; `None` for a response.
+    /// The negative response that a node gives its own replica if it cannot send this request.
+    /// `None` for a message that needs no such response.
     pub(crate) fn bounce(&self) -> Option<RepairMessage> {
         let response = match &self.0 {
             Repair::Question(question) => Repair::Response(name_of(question), Response::Unreachable),
@@ -107,6 +118,7 @@ impl RepairMessage {
     }
 }
 
+/// The hash by which a response names its question.
 pub(crate) fn name_of(question: &Bytes) -> u64 {
     use std::hash::Hasher as _;
     let mut hasher = synod_machine::Fingerprint::default();

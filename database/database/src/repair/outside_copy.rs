@@ -1,7 +1,9 @@
 //! The messages with which `synod repair` brings a single member the keys that it has lost.
 //!
-//! The member keeps no state between them. Each offer names the copy, and the member checks that
-//! this has its own history: by its record of the backup, or by the witness of the standby.
+//! The command sends an [`Offer`], and the member answers with a [`Receipt`]. The member keeps no
+//! state between offers. Each offer names the copy from which its keys come, and the member checks
+//! that the copy has the member's own history: by its record of the backup, or by the witness of
+//! the standby.
 
 use bytes::Bytes;
 use synod_storage::kv::{Reader, Span};
@@ -32,7 +34,7 @@ pub enum OutsideCopy {
 pub struct Offer {
     /// The copy. Without one, the member only reports its damage.
     pub copy: Option<OutsideCopy>,
-    /// Keys of that copy.
+    /// Keys of that copy for the member to take; `None` if the offer only asks what is lost.
     pub supply: Option<Supply>,
     /// The key from which on the member lists what is still lost.
     pub from: Bytes,
@@ -41,11 +43,12 @@ pub struct Offer {
 /// The member's answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Receipt {
-    /// The last revision at which the copy may be read.
+    /// The last revision at which the copy may be read, because it shares the member's history up
+    /// to there; 0 for an offer without a copy.
     pub revision: Revision,
     /// The effect of the supply. It is durable.
     pub supplied: Supplied,
-    /// The first spans with lost keys.
+    /// The first spans with lost keys, from [`Offer::from`] on.
     pub lost: Vec<Span>,
     /// Whether some history is damaged.
     pub has_lost_history: bool,
@@ -99,6 +102,7 @@ impl OutsideCopy {
         }
     }
 
+    /// Whether the copy numbers the changes within a revision as the member does.
     pub(crate) fn sub_revisions(self) -> SubRevisions {
         match self {
             OutsideCopy::Backup { .. } => SubRevisions::Same,

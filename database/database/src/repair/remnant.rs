@@ -17,9 +17,9 @@ use crate::codec::record;
 pub struct Remnant {
     /// The last entry of the log before the damage.
     pub(crate) last: EntryId,
-    /// The entries of the sound records, without a gap within each run.
+    /// The entries of the log's intact records, in runs without a gap. Other members may need them.
     runs: Vec<Vec<Entry>>,
-    /// The entries up to the last one that are known so far.
+    /// The entries that have been collected so far. They end with `last`, and grow at the front.
     pub(crate) tail: Vec<Entry>,
 }
 
@@ -38,7 +38,8 @@ impl Remnant {
         Remnant { last, runs, tail: Vec::new() }
     }
 
-    /// The next entries that a member needs whose log is committed up to `commit`.
+    /// The next request of a member whose log is committed up to `commit`. It asks for the entries
+    /// from there to the beginning of the tail.
     pub(crate) fn missing(&self, commit: Index) -> MissingEntries {
         let from = commit.max(Index(1));
         match self.tail.first() {
@@ -47,7 +48,7 @@ impl Remnant {
         }
     }
 
-    /// Takes the answer to a request. Returns whether it was of use.
+    /// Takes the answer to the request `asked`. Returns whether the tail has grown by it.
     pub(crate) fn take(&mut self, asked: MissingEntries, mut entries: Vec<Entry>) -> bool {
         let MissingEntries { known, end, .. } = self.missing(asked.from);
         let is_current = asked.known == known && asked.end == end;
@@ -61,7 +62,8 @@ impl Remnant {
 }
 
 impl MissingEntries {
-    /// The last of them, as far as a member's log or its remnant has them, within `bytes_max`.
+    /// The last of the requested entries that a member's log or its remnant has, in ascending order
+    /// and within `bytes_max`. The list is empty if the member cannot help.
     pub fn answer(&self, log: &Log, remnant: Option<&Remnant>, bytes_max: usize) -> Vec<Entry> {
         let in_log = self.find(|index| log.entry(index), bytes_max);
         if !in_log.is_empty() {
@@ -82,9 +84,11 @@ impl MissingEntries {
         Vec::new()
     }
 
-    /// The last of them that one log has, whose entries `entry` looks up.
+    /// The last of the requested entries that one log has; at least one, if it has any. `entry`
+    /// looks an index up in that log.
     fn find<'e>(&self, entry: impl Fn(Index) -> Option<&'e Entry>, bytes_max: usize) -> Vec<Entry> {
-        // Two entries of one term are of one leader, and so of one log.
+        // This log must have the entry `known`, or the last requested entry with the same term. Two
+        // entries of one term are of one leader, and so of one log.
         let has_term = |index| entry(index).is_some_and(|entry| entry.term == self.known.term);
         let is_related = has_term(self.known.index) || has_term(Index(self.end.0.saturating_sub(1)));
         if !is_related {

@@ -47,7 +47,8 @@ pub(in crate::replica) trait Host: Holders {
     /// Requests that the engine makes everything so far durable, without waiting.
     fn begin_persist(&mut self, out: &mut Output<Node>);
     fn is_persist_due(&self) -> bool;
-    /// Counts bytes that have reached the store without an entry towards the next persist.
+    /// Counts bytes towards the next persist that have reached the store by a repair, not by an
+    /// entry.
     fn count_unpersisted(&mut self, bytes: usize);
 
     /// Notes that the store has something to sweep.
@@ -73,19 +74,21 @@ pub(in crate::replica) trait Host: Holders {
 
 /// Which other members have this one's keys.
 pub(in crate::replica) trait Holders {
-    /// Whether no other member has any of this one's keys, or will apply its entries to them.
+    /// Whether this member is the *last copy*: no other member has any of its keys, or will apply
+    /// its entries to them.
     fn is_last_copy(&self) -> bool;
     /// The other members that may have applied an entry to their keys, or will.
     fn other_appliers(&self, entry: &Entry) -> Vec<NodeId>;
     /// Whether these members together hold all keys of this one.
     fn coverage(&self, members: &[NodeId]) -> Coverage;
-    /// The clock by which reports are dated.
+    /// The present time of the clock that dates the members' reports about their shards.
     fn report_time(&self) -> Duration;
     /// Whether the last report of a member has arrived after such a time.
     fn has_reported_after(&self, member: NodeId, time: Duration) -> bool;
     /// Whether a snapshot brings keys, so that it can replace a damaged store.
     fn snapshot_has_keys(&self) -> bool;
-    /// An operator's remedies differ with shards, and a divided store takes no keys from a backup.
+    /// Whether the keyspace is divided. An operator's remedies differ with shards, and a divided
+    /// store takes no keys from a backup.
     fn is_divided(&self) -> bool;
 }
 
@@ -114,8 +117,8 @@ pub(in crate::replica) trait Applier<H> {
     ) -> Installation;
     /// Removes the part of such a snapshot that has been received.
     fn drop_incoming(&mut self);
-    /// Gives up keys that have arrived only in part, if the store has gaps. Only keys that are
-    /// complete up to its revision can be asked for. `is_news` says that the damage is new.
+    /// Gives up the unfinished copies of shards, if the store has gaps. The repair can ask only for
+    /// keys that are complete up to the store's revision. `is_news` says that the damage is new.
     fn drop_incomplete_keys(&mut self, host: &mut H, is_news: bool);
 }
 

@@ -1,4 +1,7 @@
 //! What damage in the store keeps a replica from doing. `repairs.rs` lifts it.
+//!
+//! Three kinds of work can meet damage and wait: committed entries, watches that read history, and
+//! *upkeep*, which is the background work on the store, such as sweeping and counting.
 
 use std::cell::Cell;
 
@@ -9,12 +12,14 @@ use synod_storage::mvcc::{Event, KeyRange, Revision, Store, StoreError, Sweep, T
 use crate::replica::failure::unless_damaged;
 use crate::watch::History;
 
+/// The work that waits for the repair, and how far it may go on without the damaged data.
 #[derive(Default)]
 pub(in crate::replica) struct Impairment {
     /// The committed entries that wait, because the first of them needs damaged data. The node's
     /// backlog bounds their bytes.
     pub(super) stalled: Option<Vec<Entry>>,
-    /// The members as of the commit index, which may have changed since these entries.
+    /// The members as of the commit index, as the node has reported them while entries wait. They
+    /// may differ from the applied ones.
     pub(super) members: Option<Configuration>,
     /// A sweep or a count has met damage, and waits for the next progress of the repair.
     pub(super) pauses_upkeep: bool,
@@ -22,11 +27,13 @@ pub(in crate::replica) struct Impairment {
     pub(super) pauses_watches: bool,
     /// What the work does without the data, once all members have been asked for it in vain.
     pub(super) tolerance: Tolerance,
-    /// Whether all of them have also answered, so that watches need not wait.
+    /// Whether all members have also answered and the data counts as lost, so that watches get an
+    /// error instead of waiting for it.
     pub(super) is_lost: bool,
-    /// Whether entries may be missing, so that shards must be neither copied nor cleared.
+    /// Whether keys or versions may be missing in the store, so that shards must be neither copied
+    /// nor cleared.
     pub(super) has_holes: bool,
-    /// How often entries have replaced or deleted lost keys since the start.
+    /// How often entries of the log have replaced or deleted lost keys since the start.
     pub(super) given_up: u64,
     /// The gap in which the last of them has done that.
     pub(super) last_given_up: Option<Span>,
@@ -51,7 +58,8 @@ impl Impairment {
         None
     }
 
-    /// The last entry that the node has passed, if entries wait.
+    /// The last of the waiting entries, which is the last that the node has handed to the replica;
+    /// `None` if no entry waits.
     pub fn last_stalled(&self) -> Option<Index> {
         self.stalled.as_ref()?.last().map(|entry| entry.index)
     }
@@ -67,7 +75,7 @@ impl Impairment {
         self.last_given_up = Some(gap);
     }
 
-    /// Whether entries of the store may be missing.
+    /// Whether keys or versions may be missing in the store.
     pub fn has_holes(&self) -> bool {
         self.has_holes
     }
@@ -82,7 +90,8 @@ impl Impairment {
         !self.pauses_upkeep
     }
 
-    /// The result of some upkeep; `None` if it has met damage.
+    /// Unwraps the result of a step of upkeep. If that has met damage, this pauses all upkeep and
+    /// returns `None`.
     pub fn upkeep<T>(&mut self, result: Result<T, StoreError>) -> Option<T> {
         let result = unless_damaged(result);
         if result.is_err() {
@@ -91,7 +100,8 @@ impl Impairment {
         result.ok()
     }
 
-    /// Takes a step of a sweep, which does without lost data as far as the repair allows.
+    /// Takes a step of a sweep, which does without lost data as far as the repair allows. Returns
+    /// `None` if the step has met damage.
     pub fn sweep<K: Kv>(&mut self, store: &mut Store<K>, changes: usize) -> Option<Sweep> {
         store.set_tolerance(self.tolerance);
         let sweep = self.upkeep(store.compact_step(changes));
@@ -104,7 +114,7 @@ impl Impairment {
         !self.pauses_watches
     }
 
-    /// The history that these watches read.
+    /// The history that the watches which are behind read from this view.
     pub fn history<S>(&self, view: View<S>) -> PatientHistory<S> {
         PatientHistory { view, waits: !self.is_lost, has_met_damage: Cell::default() }
     }
@@ -153,6 +163,7 @@ impl<S: Reader> History for PatientHistory<S> {
         prev_kv: bool,
     ) -> Result<(Vec<Event>, Revision), StoreError> {
         match self.view.events_within(spans, from, prev_kv) {
+            // An empty page that does not advance makes the watch stay behind, and try again later.
             Err(error) if error.is_damage() && self.waits => {
                 self.has_met_damage.set(true);
                 Ok((Vec::new(), from))

@@ -11,7 +11,8 @@ use crate::node::Node;
 use crate::repair::outside_copy::{Offer, OutsideCopy, Receipt};
 use crate::replica::failure::{expect_engine, unless_damaged};
 
-/// Restores what an offer has, durably. An error is a refusal, and has changed nothing.
+/// Restores the keys of an offer durably, and lists those that are still lost. An error is the
+/// reason for a refusal, which has changed nothing.
 pub(super) fn take(host: &mut impl Host, offer: &Offer, out: &mut Output<Node>) -> Result<Receipt, String> {
     check_is_only_copy(host)?;
     expect_engine(host.store_mut().flush());
@@ -27,12 +28,14 @@ pub(super) fn take(host: &mut impl Host, offer: &Offer, out: &mut Output<Node>) 
             if supply.revision > receipt.revision {
                 return Err(copy.refusal().to_owned());
             }
+            // The result for the case that taking the keys meets other damage.
             let further_damage = Supplied { restored: 0, obstacle: Some(SupplyObstacle::Busy) };
             receipt.supplied = match host.store_mut().take_supply(supply, copy.sub_revisions()) {
                 Err(StoreError::Snapshot(refusal)) => return Err(refusal),
                 supplied => unless_damaged(supplied).unwrap_or(further_damage),
             };
-            // A replay must find the keys that later entries have found.
+            // The restored keys are not in the log. Later entries will find them, so a replay after
+            // a crash must find them too.
             host.persist(out);
         }
     }
@@ -52,14 +55,16 @@ fn shared_revision<S: Reader>(copy: OutsideCopy, view: &View<S>) -> Result<Optio
             Record::all(view)?.into_iter().find(is_own).map(|record| record.fetched.min(view.revision()))
         }
         OutsideCopy::Standby { id, witnessed } => {
-            // An old copy of the disks may have made the later revisions a second time.
+            // The member must have the witness that the standby knows, or a later one. A member
+            // that runs on an old copy of its disk may have made the later revisions a second time.
             let found = witness::find(view, id)?;
             found.map(|witness| witness.revision).filter(|revision| *revision >= witnessed)
         }
     })
 }
 
-/// Members of one cluster must end with the same data, so none may take keys by itself.
+/// Checks that this member may take keys from outside. The members of one cluster must end with the
+/// same data, so none may take keys by itself.
 fn check_is_only_copy(host: &impl Host) -> Result<(), &'static str> {
     if host.point().configuration.members().count() > 1 {
         return Err(

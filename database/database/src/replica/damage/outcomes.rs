@@ -1,13 +1,15 @@
 //! The outcomes of the entries that a crash would make a replica apply again.
 //!
-//! A sound store finds the same outcomes again by itself. A store that has lost a block meanwhile
-//! cannot, and if it is the last copy, nobody else can tell it. So the driver saves this record
-//! from time to time, and gives it to the replica at the next start. The newest entries may be
-//! missing in it. A replica that needs the outcome of such an entry stops there.
+//! An outcome says whether an operation changed keys, and which of its comparisons failed. A sound
+//! store finds the same outcomes again by itself. A store that has lost a block meanwhile cannot,
+//! and if it is the last copy, nobody else can tell it. So the driver saves a record of them
+//! ([`Outcomes`]) from time to time, and gives it to the replica at the next start. The newest
+//! entries may be missing in it. A replica that needs the outcome of such an entry stops there.
 //!
-//! That is not necessary if the keys were lost before the crash already, and the store had that on
-//! disk. An entry that needed them was then refused or had not been applied, and a refusal is
-//! durable before its reply. So the record also names the lost keys with which the replica has run.
+//! The replica need not stop if the keys were lost before the crash already, and the store had that
+//! loss on disk. An entry that needed them was then refused or had not been applied, and a refusal
+//! is durable before its reply. So the record also names the lost keys with which the replica has
+//! run.
 
 use std::collections::VecDeque;
 use std::hash::Hasher as _;
@@ -22,11 +24,11 @@ use crate::codec::{Codec, decode};
 use crate::flaws::DamageFlaw;
 use crate::replica::ReplicaConfig;
 
-/// The most runs. Beyond that, the oldest outcomes are forgotten.
+/// The most [`Run`]s in the record. Beyond that, the oldest outcomes are forgotten.
 const RUNS_MAX: usize = 1 << 17;
 
-/// The stored forms of the outcomes that are no [`FirstOutcome::Changed`], whose failures have
-/// seven bits.
+/// The stored bytes for the other outcomes than [`FirstOutcome::Changed`]. That one is stored as
+/// its `failures`, which have seven bits.
 const UNCHANGED: u8 = 0x80;
 const UNKNOWN: u8 = 0x81;
 
@@ -37,7 +39,7 @@ const UNKNOWN: u8 = 0x81;
 pub struct Outcomes {
     /// The entry before the first run.
     after: Index,
-    /// Their last entries ascend.
+    /// The runs in the order of the log. Each begins after the last entry of the one before it.
     runs: VecDeque<Run>,
     /// The term of the last entry of the last run. A log that has that entry has all others too.
     term: Term,
@@ -45,7 +47,7 @@ pub struct Outcomes {
     lost_keys: Option<u64>,
 }
 
-/// Entries with one outcome. Nearly all entries succeed, so runs are long.
+/// Consecutive entries with one outcome. Nearly all entries succeed, so runs are long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Run {
     last: Index,
@@ -70,6 +72,7 @@ impl Outcomes {
         self.lost_keys = source.lost_keys;
     }
 
+    /// The last entry that the record covers or has forgotten.
     fn end(&self) -> Index {
         self.runs.back().map_or(self.after, |run| run.last)
     }
@@ -108,7 +111,8 @@ impl Codec for Outcomes {
         out.put_u32_le(self.runs.len() as u32);
         let mut before = self.after;
         for run in &self.runs {
-            // A store persists long before so many entries. If not, the rest has no record.
+            // A store persists long before a run has so many entries. If not, the length 0 makes
+            // `decode` refuse the whole record.
             out.put_u32_le(u32::try_from(run.last.0 - before.0).unwrap_or(0));
             out.put_u8(match run.outcome {
                 FirstOutcome::Changed { failures } => failures,
@@ -143,11 +147,13 @@ impl Codec for Outcomes {
 #[derive(Default)]
 pub(in crate::replica) struct FirstOutcomes {
     recorded: Outcomes,
-    /// No later entry has been applied by an earlier life, or by a member that cannot be asked.
+    /// The last entry that may have been applied before: by an earlier life, or by a member that
+    /// cannot be asked.
     repeated_through: Index,
     /// Whether the record has all operations that earlier lives have applied.
     is_complete: bool,
-    /// The lost keys with which the last life has ended, if the store had them at the start too.
+    /// The hash of the lost keys with which the last life has ended, if the store had the same ones
+    /// at the start.
     inherited_loss: Option<u64>,
 }
 
@@ -172,14 +178,15 @@ impl FirstOutcomes {
         }
     }
 
-    /// The lost keys that the record may name for a store that has these, and has `applied` so
-    /// much.
+    /// The hash that the record may name for a store that has these `lost_keys` and has `applied`
+    /// this entry. While entries may still be repeats, only the inherited loss may be named: an
+    /// earlier life may have applied them with keys that were lost afterwards.
     pub(super) fn lost_keys_to_record(&self, lost_keys: Option<u64>, applied: Index) -> Option<u64> {
         let is_past_doubt = applied >= self.repeated_through || lost_keys == self.inherited_loss;
         if is_past_doubt { lost_keys } else { None }
     }
 
-    /// The lost keys that the record names.
+    /// The hash of the lost keys that the record names.
     pub(super) fn lost_keys(&self) -> Option<u64> {
         self.recorded.lost_keys
     }
@@ -200,7 +207,8 @@ impl FirstOutcomes {
         self.is_complete = is_complete;
     }
 
-    /// Notes the last entry that the earlier lives have left in the log.
+    /// Notes the last entry that the earlier lives have left in the log. Unless the record is
+    /// complete, they may have applied any entry up to there.
     pub fn inherit_log(&mut self, last: Index) {
         if !self.is_complete {
             self.expect_repeats_through(last);
@@ -225,7 +233,8 @@ impl FirstOutcomes {
     }
 }
 
-/// A hash of the spans in which keys may be missing, if these are the only damage of keys.
+/// A hash of the spans in which keys may be missing; `None` if other damage can make an operation
+/// fail too.
 pub(super) fn lost_keys_of<K: Kv>(store: &Store<K>) -> Option<u64> {
     let mut hasher = Fingerprint::default();
     hasher.write(&store.only_lost_keys()?.to_bytes());

@@ -19,7 +19,8 @@
 //!    [recovers](crate::guard). Damaged members do that in the order of their ids. With shards,
 //!    two rounds of questions must show that sound members hold all its keys.
 //!
-//! The node is told while the store is damaged, so that a leader hands over if that lasts.
+//! A *round* asks each of the store's questions once. The node is told while the store is damaged,
+//! so that a leader hands over if that lasts.
 
 // This file asks the questions. Its parts:
 // - `others`: the members that can help;
@@ -62,9 +63,11 @@ use crate::replica::failure::{expect_engine, unless_damaged};
 const POLL: Duration = Duration::from_millis(20);
 /// How long a question waits for members that are behind.
 const LATER_MAX: Duration = Duration::from_secs(2);
-/// The time for an answer. It doubles with the pause, in case the link or the member is only slow.
+/// The time for an answer. The pause between rounds is added to it, so that it grows in case the
+/// link or the member is only slow.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
+/// The repair of the store: by questions about the lost data, or else by replacing the whole store.
 pub(in crate::replica) struct Repairs<K: Kv> {
     replacement: Replacement<K>,
     questions: Questions,
@@ -74,7 +77,7 @@ pub(in crate::replica) struct Repairs<K: Kv> {
 #[derive(Default)]
 struct Questions {
     asked: Option<Asked>,
-    /// The member that has helped last is asked first.
+    /// The member that has helped last. It is asked first.
     helper: NodeId,
     in_vain: InVain,
     retries: Retries,
@@ -107,8 +110,9 @@ struct Asked {
     since: Mono,
     /// The member whose response is due, if any.
     awaited: Option<NodeId>,
-    /// The time until which nothing else is done.
+    /// The time until which the repair waits for that response, or for members that are behind.
     waits_until: Mono,
+    /// The members that have been asked without success, with what they have said.
     responses: Responses,
 }
 
@@ -145,11 +149,14 @@ impl<K: Kv> Repairs<K> {
                 out.done(Done::RepairMessage { to: from, message });
             }
             Repair::Response(name, response) => self.questions.take_response(host, from, name, response),
+            // The node sends this whenever the repair's timer fires. It matters only while entries
+            // wait, because the applied members may be out of date then.
             Repair::Members(members) => {
                 host.impairment_mut().members = host.impairment().is_stalled().then_some(members);
             }
             Repair::ChunkWanted(request) => self.replacement.answer(now, host, from, request, out),
             Repair::Chunk(request, chunk) => self.replacement.receive(from, &request, chunk),
+            // These are about the log, and the node handles them.
             Repair::EntriesWanted(_) | Repair::Entries(..) => {}
         }
     }
@@ -193,6 +200,7 @@ impl<K: Kv> Repairs<K> {
         }
 
         let has_work = self.questions.step(now, fetch_at, host, applier, out);
+        // The store has no damage, so the failed transfers no longer count.
         if !self.questions.is_reported {
             self.replacement.failures = 0;
         }
@@ -201,6 +209,8 @@ impl<K: Kv> Repairs<K> {
 }
 
 impl Questions {
+    /// Takes a member's response, if `name` is that of the open question. An answer that helps
+    /// closes the question.
     fn take_response(&mut self, host: &mut impl Host, from: NodeId, name: u64, response: Response) {
         let Some(asked) = self.asked.as_mut().filter(|asked| name_of(&asked.question) == name) else {
             return;
@@ -215,6 +225,7 @@ impl Questions {
         };
 
         self.totals.fetched_bytes += answer.len() as u64;
+        // If taking the answer meets further damage, the question is closed too.
         let has_helped =
             unless_damaged(host.store_mut().take_repair(&asked.question, &answer)).unwrap_or(true);
         if has_helped {
@@ -225,13 +236,15 @@ impl Questions {
             self.totals.restored += host.store_mut().take_restored();
             // The rest of the damage may wait for the sweep.
             host.impairment_mut().pauses_upkeep = false;
-            // The memory of the engine is bounded by the applied entries alone.
+            // Only persists bound the memory of the engine, so the restored bytes count towards the
+            // next.
             host.count_unpersisted(answer.len());
         } else {
             asked.responses.insert(from, None);
         }
     }
 
+    /// This member's response to the question of another.
     fn answer(&self, host: &impl Host, question: &Bytes) -> Response {
         let is_sound = !host.store().is_damaged() && !host.is_corrupt();
         let standing = Standing { applied: host.applied(), is_sound, stuck_at: self.stuck_at };
@@ -262,6 +275,7 @@ impl Questions {
         {
             return false;
         }
+        // Whether the engine has found damage that the store did not know of.
         let is_news = expect_engine(host.store_mut().review_damage());
         let impairment = host.impairment();
         let is_impaired =
@@ -282,7 +296,7 @@ impl Questions {
         record_lost_keys(host, out);
 
         let damage = host.store().damage();
-        // A hold does not keep the history that the repair has given up.
+        // A hold on the sweep does not keep the history that the repair has given up.
         if damage.has_compacted_gap && host.store().is_sweep_due() {
             host.request_sweep();
         }
@@ -304,7 +318,8 @@ impl Questions {
         self.has_work || host.may_sweep() || (is_impaired && host.may_catch_up())
     }
 
-    /// Tells the node of a change of the damage, and asks for a tick unless an earlier one is due.
+    /// Tells the node if the store has become damaged or intact. Also asks it for a job at
+    /// `wake_at`, unless an earlier one is due.
     fn tell_node(&mut self, now: Mono, is_damaged: bool, wake_at: Option<Mono>, out: &mut Output<Node>) {
         let new_tick = wake_at.filter(|at| self.tick_at.is_none_or(|tick| *at < tick));
         if self.is_reported != is_damaged || new_tick.is_some() {
@@ -314,7 +329,8 @@ impl Questions {
         }
     }
 
-    /// Follows the news of damage.
+    /// Begins the repair afresh, after new damage or with a new store. What the members have said
+    /// so far no longer counts.
     fn begin(&mut self, host: &mut impl Host, out: &mut Output<Node>) {
         host.impairment_mut().tolerance = Tolerance::Strict;
         host.impairment_mut().is_lost = false;
@@ -342,7 +358,8 @@ impl Questions {
 
     /// Makes the store ask its postponed questions again.
     fn begin_round(&mut self, host: &mut impl Host) {
-        // With shards, the keys that this member needs may have changed.
+        // Gaps are asked about again only if there are peers. With shards, the keys that this
+        // member needs may have changed.
         let has_peers = peers(host).next().is_some();
         host.store_mut().retry_repairs(has_peers);
         self.retries.at = None;
@@ -350,7 +367,8 @@ impl Questions {
         self.sound_copy.may_recover_at = None;
     }
 
-    /// Returns the time of the next step, unless a message or an idle moment brings it.
+    /// Takes the store's next step of the repair, and asks its question if it has one. Returns the
+    /// time of the next step; `None` if a message or an idle moment brings it.
     fn advance<H: Host>(
         &mut self,
         now: Mono,
@@ -359,6 +377,7 @@ impl Questions {
         out: &mut Output<Node>,
     ) -> Option<Mono> {
         self.has_work = false;
+        // The engine has damaged blocks that are not recorded as gaps yet.
         if host.store().is_damaged() && host.store().damage().has_bad_blocks {
             return Some(now + POLL);
         }
@@ -381,6 +400,7 @@ impl Questions {
                         waits_until: now,
                         responses: Responses::new(),
                     });
+                    // The last answer may have brought all that the waiting work needs.
                     resume(host, applier, Tolerance::Strict, out);
                 }
                 self.ask_next(now, host, out)
@@ -389,7 +409,9 @@ impl Questions {
                 resume(host, applier, Tolerance::Strict, out);
                 host.impairment().stalled.as_ref().map(|_| now + POLL)
             }
+            // The round is over: all remaining damage has been asked about in vain.
             Ok(RepairStep::Idle) => Some(self.go_on_without(now, host, applier, out)),
+            // The store has done some work by itself, or has met further damage.
             Ok(_) | Err(_) => {
                 self.asked = None;
                 self.has_work = true;
@@ -406,6 +428,8 @@ impl Questions {
             asked.responses.insert(silent, None);
         }
 
+        // The members are asked in the order of their ids, from the last helper on and wrapping
+        // around.
         let untried = peers(host).filter(|peer| !asked.responses.contains_key(peer));
         if let Some(to) = untried.min_by_key(|peer| (*peer < self.helper, *peer)) {
             asked.awaited = Some(to);
@@ -434,6 +458,8 @@ impl Questions {
         let store = host.store_mut();
         self.in_vain.note(&asked.responses);
         let mut may_give_up = false;
+        // Held history is compacted, but retained for a backup, a standby or a copy. If all members
+        // keep refusing a part of it, the store gives it up as far as the end of that hole.
         if store.asks_for_held_history() {
             may_give_up = self.in_vain.note_held_history(now, name_of(&asked.question), &asked.responses);
         }
@@ -450,7 +476,8 @@ impl Questions {
     }
 }
 
-/// Tries all work again that has met damage. `tolerance` is for the first entry that waits.
+/// Tries all work again that has met damage. `tolerance` applies only to the first entry that
+/// waits; the others are applied strictly.
 fn resume<H: Host>(
     host: &mut H,
     applier: &mut impl Applier<H>,
@@ -461,6 +488,7 @@ fn resume<H: Host>(
     host.impairment_mut().pauses_watches = false;
     let Some(mut first) = host.impairment_mut().stalled.take() else { return };
     first.retain(|entry| entry.index > host.applied());
+    // `first` keeps at most one entry.
     let rest = first.split_off(first.len().min(1));
     record_lost_keys(host, out);
     let entry = host.applied().next();
@@ -475,15 +503,17 @@ fn resume<H: Host>(
 
     let is_refused = tolerance == Tolerance::Refusing && applied == entry;
     if is_first_time && (is_refused || host.impairment().given_up > given_up) {
-        // The replies leave after this job. A replay could not find this outcome in the log.
+        // The entry was refused, or has given up lost keys. A replay could not find this outcome in
+        // the log, so it must be durable before the replies leave, after this job.
         host.persist(out);
     }
 
     applier.apply(host, rest, out);
 }
 
-/// Notes with which lost keys the last copy applies its next entries. A change of them is durable
-/// first, so that a replay finds the store as these entries have found it.
+/// Notes in the record of outcomes which keys are lost while the last copy applies its next
+/// entries. If these keys have changed, the store is made durable first, so that a replay finds the
+/// store as those entries have found it.
 fn record_lost_keys(host: &mut impl Host, out: &mut Output<Node>) {
     let lost_keys = if host.is_last_copy() { lost_keys_of(host.store()) } else { None };
     let lost_keys = host.outcomes().lost_keys_to_record(lost_keys, host.applied());

@@ -7,15 +7,17 @@
 //! # Rules
 //! 1. The damaged replica asks one sound member for one chunk after the other. It writes them
 //!    beside its store, which it keeps until the last chunk is there.
-//! 2. It takes only a snapshot of an entry that its node has passed to it. So to the node it looks
-//!    as if the entries up to there had been applied, and Raft takes no part in this.
+//! 2. It takes only a snapshot of an entry that its node has *passed* to it, that is, has given it
+//!    to apply. So to the node it looks as if the entries up to there had been applied, and Raft
+//!    takes no part in this.
 //! 3. A snapshot that the leader sends comes first.
-//! 4. A node takes only so many entries beyond the applied ones. If the snapshot is further ahead,
-//!    so is every later one. So one transfer counts as all attempts if its snapshot is ahead, and no
-//!    entry has come during its last wait. The member may then recover in a new directory.
+//! 4. A node takes only a limited number of entries beyond the applied ones. If the snapshot is
+//!    further ahead, so is every later one. So one failed transfer uses up all attempts if its
+//!    snapshot is ahead, and no entry has come during its last wait. The member may then recover in
+//!    a new directory.
 //!
-//! It needs no other damaged member, so two of them cannot wait for each other. It works only for a
-//! whole keyspace, because the snapshot of a divided one has no keys.
+//! A replacement needs no other damaged member, so two of them cannot wait for each other. It works
+//! only for a whole keyspace, because the snapshot of a divided one has no keys.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +34,7 @@ use crate::repair::message::{ChunkRequest, Repair, StoreChunk};
 
 /// The first wait for a chunk. It doubles, in case the link or the member is only slow.
 const CHUNK_TIME: Duration = Duration::from_secs(1);
-/// A transfer fails when so many requests for one chunk have had no use.
+/// A transfer fails when this many requests for one chunk have been in vain.
 const REQUESTS_MAX: u32 = 5;
 /// After so many failed transfers, the member may recover in a new directory.
 const FAILURES_MAX: u32 = 3;
@@ -43,24 +45,28 @@ const LEADER_TIME: Duration = Duration::from_secs(10);
 
 /// The transfers of whole stores to and from this replica.
 pub(super) struct Replacement<K: Kv> {
+    /// The transfer to this replica, if one is under way.
     fetch: Option<Fetch>,
-    /// The transfers that have failed since the store was last sound.
+    /// The number of transfers that have failed since the store was last sound.
     pub failures: u32,
-    /// The stores that have been replaced since the start.
+    /// How often the store has been replaced since the start.
     pub successes: u64,
     /// When the leader's last chunk came.
     leader_chunk_at: Option<Mono>,
+    /// The snapshots that this replica is sending, by their receivers.
     offers: BTreeMap<NodeId, Offer<K::Snapshot>>,
 }
 
 struct Fetch {
     sender: NodeId,
+    /// The request for the next chunk.
     request: ChunkRequest,
     /// How often the request has been sent. Beyond [`REQUESTS_MAX`], the transfer has failed.
     sent: u32,
     /// When it is sent again.
     due: Mono,
-    /// Its chunk, while the node has yet to pass the snapshot's entry to the replica.
+    /// The chunk that has come and is not installed yet. It stays here until the node has passed
+    /// the snapshot's entry to the replica.
     early: Option<StoreChunk>,
     /// The last entry that the node had passed when the present wait began.
     passed: Index,
@@ -77,6 +83,7 @@ impl Fetch {
 struct Offer<S> {
     point: SnapshotMeta,
     view: View<S>,
+    /// When it is dropped, unless a further request comes.
     until: Mono,
 }
 
@@ -176,7 +183,8 @@ impl<K: Kv> Replacement<K> {
         }
     }
 
-    /// Installs a chunk that has come, and asks for the next. Returns the time of the next step.
+    /// Installs a chunk that has come, and asks for the next. Returns the time of the next step;
+    /// `None` if no transfer is under way any more.
     pub fn step<H: Host>(
         &mut self,
         now: Mono,
@@ -191,7 +199,7 @@ impl<K: Kv> Replacement<K> {
 
         let mut fetch = self.fetch.take()?;
         let Some(passed) = host.impairment().last_stalled() else {
-            // A repair has helped after all.
+            // No entry waits any more, so a repair has helped after all.
             applier.drop_incoming();
             return None;
         };
@@ -213,7 +221,8 @@ impl<K: Kv> Replacement<K> {
             }
         }
 
-        // The chunk is here, but the node has passed no further entry during the last wait.
+        // The case of rule 4: the chunk is here, but the node has passed no further entry during
+        // the last wait.
         let is_out_of_reach = fetch.early.is_some() && fetch.passed == passed;
         if fetch.due <= now {
             fetch.passed = passed;

@@ -1,7 +1,8 @@
 //! What is remembered of the questions that no member could answer.
 //!
-//! A *round* asks each question about the damage once. Three decisions rest on the questions that
-//! were asked in vain, and each needs its own record, because they end at different times:
+//! A *round* asks each question about the damage once. *Held history* is compacted, but retained
+//! for a backup, a standby or a copy. Three decisions rest on the questions that were asked in
+//! vain, and each needs its own record, because they end at different times:
 //!
 //! | record | it decides | a new round | an answer that helps | news of damage |
 //! |---|---|---|---|---|
@@ -16,12 +17,14 @@ use synod_machine::{Mono, NodeId};
 
 use crate::repair::message::{Response, Standing};
 
-/// How long all members must have refused held history before it is given up. A member that seems
-/// sound may have found its damage only by the question, and the error of a damaged one may pass.
+/// How long all members must have refused held history before it is given up, if they all say that
+/// they are sound. Such a member may have found its damage only by the question.
 const SOUND_REFUSAL_MIN: Duration = Duration::from_secs(1);
+/// That time if one of them is damaged. It is longer, because that member's error may pass.
 const DAMAGED_REFUSAL_MIN: Duration = Duration::from_secs(30);
 
-/// The responses to one question that have not helped. `None` stands for silence.
+/// The responses to one question that have not helped, by member. `None` stands for silence, or for
+/// an answer that was of no use.
 pub(super) type Responses = BTreeMap<NodeId, Option<Response>>;
 
 #[derive(Default)]
@@ -37,10 +40,12 @@ pub(super) struct InVain {
 /// What the members have said about the questions of the present round.
 #[derive(Default)]
 pub(super) struct Round {
-    /// In the order of the questions. A member has several if it has not always said the same.
+    /// The distinct statements, in the order of the questions. A member has several if it has not
+    /// always said the same.
     statements: Vec<Statement>,
 }
 
+/// What one member has said about itself in a response.
 #[derive(PartialEq)]
 struct Statement {
     member: NodeId,

@@ -5,7 +5,8 @@ use synod_raft::Configuration;
 
 use crate::replica::damage::host::Host;
 
-/// The members that can help. A replica that waits at an entry has not applied the later changes.
+/// The members that can help. A replica that waits at an entry has not applied the later changes of
+/// members, so it goes by the committed configuration that its node has reported.
 pub(super) fn members(host: &impl Host) -> &Configuration {
     let impairment = host.impairment();
     match &impairment.members {

@@ -31,16 +31,17 @@ pub struct DamageReport {
     pub replaced: u64,
     /// Whether the member should give up its data directory, and recover in a new one.
     pub must_recover: bool,
-    /// The committed entries that were refused since the start, because they depend on lost data.
+    /// The number of committed entries that were refused since the start, because they depend on
+    /// lost data.
     pub refused: u64,
     /// The range of lost keys in which an entry has last replaced or deleted some since the start.
     pub last_given_up: Option<Span>,
     /// The revision below which a repair has last given up the history that was held for a backup,
     /// a standby or a copy, since the start.
     pub history_given_up_below: Option<Revision>,
-    /// The entries that other members have restored since the start.
+    /// The number of the store's entries that repairs have restored since the start.
     pub restored: u64,
-    /// The bytes of their answers.
+    /// The bytes of the answers that other members have sent since the start.
     pub fetched_bytes: u64,
 }
 
@@ -54,10 +55,12 @@ impl<K: Kv> Repairs<K> {
         let stalled_at = impairment.stalled.as_ref().map(|_| host.applied().next());
 
         let has_sound_copy = replacement.is_fetching() || questions.sound_copy.is_in_sight(stalled_at);
+        // The tolerance is raised only after a round of questions has been in vain.
         let is_given_up = impairment.tolerance > Tolerance::Strict && !has_sound_copy;
         let cannot_replace = !host.snapshot_has_keys() || replacement.is_futile();
         let may_recover = stalled_at.is_some() && questions.sound_copy.may_recover_at == stalled_at;
-        // The sweep does not come while the history is held, and that was asked for.
+        // Damage in compacted history ends with the sweep. But the sweep does not come while that
+        // history is held, and the other members have been asked for it in vain.
         let is_held_in_vain = damage.awaits_hold && questions.in_vain.has_asked();
         let ends_by_sweep = (damage.awaits_sweep || questions.awaits_sweep) && !is_held_in_vain;
 

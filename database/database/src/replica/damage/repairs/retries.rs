@@ -1,4 +1,7 @@
 //! When the questions that were asked in vain are asked again.
+//!
+//! A *round* asks each question about the damage once. The pause between two rounds grows for as
+//! long as no answer helps.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ pub(super) struct Retries {
     pub at: Option<Mono>,
     /// The time between two rounds. It is zero until a round has been in vain.
     pub pause: Duration,
-    /// When the first of the rounds has ended that have made the pause grow.
+    /// When the pause began to grow, which was at the end of the first round in vain.
     pause_grows_since: Mono,
 }
 
@@ -27,8 +30,9 @@ impl Retries {
         self.pause = Duration::ZERO;
     }
 
-    /// Doubles the pause after a round, but no faster than the time passes. Further damage and
-    /// waiting entries bring rounds early, and a long pause makes the history count as lost.
+    /// Doubles the pause after a round, but never far beyond the time for which it has been
+    /// growing. Further damage and waiting entries bring rounds early. These must not make the
+    /// pause long, because a long pause makes the history count as lost.
     pub fn lengthen_pause(&mut self, now: Mono) {
         if self.pause.is_zero() {
             self.pause_grows_since = now;

@@ -1,5 +1,8 @@
 //! Gets past a waiting entry with the data of members that have applied it (rule 6 of the
 //! [repairs](super)): by the snapshot of one of them, or by a recovery in a new directory.
+//!
+//! A recovery gives up this member's data directory and its vote. So it needs a proof that the
+//! directory is *spare*: sound members hold all its keys, and can elect a leader without it.
 
 use std::time::Duration;
 
@@ -18,12 +21,12 @@ pub(super) struct SoundCopy {
     /// A sound member that has compacted what the waiting entry needs. The next step begins to
     /// fetch its snapshot.
     pub peer: Option<NodeId>,
-    /// How often one has been chosen.
+    /// How often such a member has been chosen. It makes the choice rotate.
     choices: usize,
-    /// The waiting entry at which the last round has shown that the others can do without this
-    /// member's directory, and that it is its turn.
+    /// The entry that waited when the last round proved that this member's directory is spare, and
+    /// that it is this member's turn to recover; `None` without such a proof.
     pub may_recover_at: Option<Index>,
-    /// The first of the successive rounds that have suggested so.
+    /// The first of the successive rounds that have suggested so, by reports that may be outdated.
     seems_spare: Option<SeemsSpare>,
 }
 
@@ -31,7 +34,8 @@ pub(super) struct SoundCopy {
 struct SeemsSpare {
     /// The entry that waited.
     entry: Index,
-    /// On the clock of the reports.
+    /// When that round ended, on the clock of
+    /// [`report_time`](crate::replica::damage::Holders::report_time).
     since: Duration,
 }
 
@@ -49,6 +53,7 @@ impl SoundCopy {
 
     /// Decides from a finished `round` how to get past an `entry`.
     pub fn look_for(&mut self, host: &impl Host, round: &Round, entry: Index) {
+        // Whether a member is sound and has applied the entry.
         let is_past = |peer: Standing| peer.is_sound && peer.applied >= entry;
         let needs_all = host.has_flaw(DamageFlaw::NeedsAllOthersSound);
         if needs_all && !round.all_say(|_, peer| is_past(peer)) {
@@ -63,6 +68,7 @@ impl SoundCopy {
             self.peer = Some(past[self.choices % past.len()]);
         }
 
+        // Damaged members recover in the order of their ids.
         let waits_for_me = |id: NodeId, peer: Standing| id > host.config().me && !peer.is_sound;
         let is_my_turn = round.all_say(|id, peer| is_past(peer) || waits_for_me(id, peer));
         if past.is_empty() || !is_my_turn || !can_others_elect(host) {

@@ -20,8 +20,8 @@ use crate::repair::message::Standing;
 use crate::replica::damage::host::{Applier, Coverage, Host};
 use crate::replica::failure::expect_engine;
 
-/// Watches wait for history until the pause has grown to this. Until then the repair may only be
-/// waiting for other work, such as a large deletion.
+/// Watches wait for damaged history until the pause between rounds has grown to this. Until then
+/// the repair may only be waiting for other work, such as a large deletion.
 const LOST_AT_PAUSE: Duration = Duration::from_secs(16);
 
 /// The first entry that waits for the repair.
@@ -35,7 +35,7 @@ struct WaitingEntry {
 
 impl Questions {
     /// Does what can be done without the data that nobody has supplied. Returns the time of the
-    /// next round. Every step comes here until then.
+    /// next round. Until then, every step of the repair calls this again.
     pub(super) fn go_on_without<H: Host>(
         &mut self,
         now: Mono,
@@ -63,7 +63,8 @@ impl Questions {
             resume(host, applier, Tolerance::Strict, out);
         }
 
-        // Another step is due at once if a later entry waits now, or there was news of damage.
+        // Another step is due at once if a later entry waits now, or if new damage was found, which
+        // has reset the tolerance.
         let is_stalled = host.impairment().is_stalled();
         let has_advanced = host.applied() >= next;
         let has_news = host.impairment().tolerance == Tolerance::Strict;
@@ -77,7 +78,8 @@ impl Questions {
         let damage = host.store().damage();
         self.awaits_sweep = damage.awaits_sweep || (damage.has_compacted_gap && round.is_empty());
 
-        // A member that is ahead may have compacted it, and then this one is about to.
+        // A member that is ahead proves no loss: it may have compacted the data, and then this one
+        // is about to compact it too.
         let do_all_lack_it = round.all_say(|_, peer| peer.applied <= host.applied());
         host.impairment_mut().is_lost =
             do_all_lack_it && (is_last_copy || self.retries.pause >= LOST_AT_PAUSE);
@@ -105,14 +107,16 @@ impl Questions {
         resume(host, applier, tolerance, out);
 
         if !has_round_just_ended && host.applied() < entry.index {
-            // Nothing has changed, so that work would meet the same damage in every idle step.
+            // Nothing has changed, so upkeep and watches stay paused. Otherwise they would meet the
+            // same damage in every idle step.
             host.impairment_mut().pauses_upkeep |= paused_upkeep;
             host.impairment_mut().pauses_watches |= paused_watches;
         }
     }
 
-    /// Whether an entry may go on without the previous value, which its event then lacks. A member
-    /// that is only cut off waits, and with shards any silent member may be the one that has it.
+    /// Whether enough members have answered for an entry to go on without a key's previous value,
+    /// which its event then lacks. A member that is only cut off from the others waits instead.
+    /// With shards all must answer, since any silent member may be the one that has the value.
     fn has_heard_enough(&self, host: &impl Host) -> bool {
         let round = self.in_vain.round();
         if !round.has_silence() {
@@ -143,7 +147,8 @@ impl Questions {
 
         let is_first_time = host.first_outcome(entry.index) == FirstOutcome::None;
         let is_final = is_first_time && self.is_loss_final(host);
-        // The others must get past the former entry before they no longer see it here.
+        // The others learn of `stuck_at` from this member's responses. They must all have got past
+        // its former value before that is replaced.
         if is_final && self.in_vain.round().all_say(|_, peer| peer.applied >= self.stuck_at) {
             self.stuck_at = entry.index;
         }
