@@ -20,9 +20,11 @@ use crate::{Attributes, MemberList, MembershipAction};
 /// The members of a cluster at one entry of its log, as members send them to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
+    /// The entry after which the cluster had these members; 0 for the founders.
     version: Index,
+    /// The peer URLs of each member.
     members: BTreeMap<NodeId, Vec<String>>,
-    /// See [`MemberList::lost`].
+    /// The members that a forced start has given up, as in [`MemberList::lost`].
     lost: BTreeSet<NodeId>,
 }
 
@@ -30,6 +32,7 @@ pub struct Roster {
 #[derive(Clone, Debug)]
 pub struct Peers {
     me: NodeId,
+    /// The newest roster that this member has applied, saved or received.
     newest: Roster,
     /// The applied configuration of consensus.
     configuration: raft::Configuration,
@@ -37,7 +40,8 @@ pub struct Peers {
     removed: BTreeSet<NodeId>,
     /// The last known peer URLs, also of members that have left the list.
     urls: BTreeMap<NodeId, Vec<String>>,
-    /// The newest peer URLs in the log at the start, each with its entry.
+    /// For each member that the log added or updated at the start, the index of the last such entry
+    /// and the peer URLs in it. That entry may be uncommitted, or refused when it is applied.
     logged: BTreeMap<NodeId, (Index, Vec<String>)>,
     /// The ids of the data directories that members have published.
     directories: BTreeMap<NodeId, u64>,
@@ -88,6 +92,7 @@ impl Peers {
         peers
     }
 
+    /// Collects the peer URLs and the ids of data directories that the entries of the log name.
     fn read_log(&mut self, saved: &[Write]) {
         let entries = saved.iter().filter_map(|write| match write {
             Write::Raft(raft::Write::Append(entries)) => Some(entries),
@@ -120,7 +125,8 @@ impl Peers {
         self.logged.retain(|id, _| !added.contains(id) || configured.contains(id));
     }
 
-    /// Takes over the state that the replica has applied.
+    /// Takes over the state that the replica has applied. `list` is `None` while the members have
+    /// never changed since the cluster was founded.
     pub fn apply(
         &mut self,
         list: Option<&MemberList>,
@@ -132,12 +138,14 @@ impl Peers {
         let Some(list) = list else { return };
         self.removed.clone_from(&list.removed);
         let members = list.members.iter().map(|(id, member)| (*id, member.peer_urls.clone()));
-        // A member whose log lagged behind its roster may be forced to be a cluster alone.
+        // A forced start makes this member a cluster alone, and gives up the others. If its log
+        // lagged behind its roster, the resulting list has a lower version, but has to win.
         let is_forced = list.members.keys().eq([&self.me]) && !list.lost.is_subset(&self.newest.lost);
         if list.version >= self.newest.version || is_forced {
             self.adopt(Roster { version: list.version, members: members.collect(), lost: list.lost.clone() });
         } else {
-            // A roster that was saved does not say which members were given up.
+            // The applied list is older than the roster, and only fills in what that lacks. A
+            // roster that was saved does not say which members were given up.
             self.newest.lost.extend(&list.lost);
             for (id, urls) in members {
                 self.urls.entry(id).or_insert(urls);
@@ -181,7 +189,8 @@ impl Peers {
         let mut members = self.roster().members;
         for (id, (index, urls)) in &self.logged {
             if *index > self.newest.version && !self.is_former(*id) {
-                // The old URLs stay: the change may be refused.
+                // The logged URLs are tried first. The old ones stay, since the change may be
+                // refused.
                 let known = members.entry(*id).or_default();
                 known.retain(|url| !urls.contains(url));
                 known.splice(0..0, urls.iter().cloned());

@@ -10,10 +10,10 @@ use crate::Attributes;
 use crate::metadata::members_of;
 use crate::shard_map::SpanSet;
 
-/// A read.
+/// A request that only reads the store.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Query {
-    /// Keys.
+    /// The keys of a range.
     Range(RangeRequest),
     /// A transaction that only reads.
     Txn(TxnRequest),
@@ -56,7 +56,8 @@ pub enum Answer {
     LeaseKeys(Vec<Bytes>),
     /// The answer to [`Query::Revision`]; the revision is in the reply.
     Revision,
-    /// Equal at all replicas with the same revision and compacted revision.
+    /// The answer to [`Query::HashKv`]. It is equal at all replicas with the same revision and
+    /// compacted revision.
     HashKv {
         /// The hash of all versions from `compacted` up to `revision`.
         hash: u64,
@@ -91,11 +92,12 @@ pub fn answer<S: Reader>(view: &View<S>, query: &Query) -> (Revision, Result<Ans
 }
 
 impl Query {
-    /// Whether a store that holds these keys can answer it alone.
+    /// Whether a store that has only the `held` keys can answer this query without other members.
     pub fn is_within(&self, held: &SpanSet) -> bool {
         match self {
             Query::Range(request) => held.covers(&request.range.span()),
             Query::Txn(txn) => is_within(txn, held),
+            // The keys of a lease may be in any shard.
             Query::LeaseKeys(_) => held.covers(&Span::ALL),
             _ => true,
         }

@@ -5,24 +5,25 @@ use synod_storage::mvcc::{Operation, RequestOp, Revision};
 use crate::flaws::MaintenanceFlaw;
 
 /// A store that was full has room again below this share of the quota. At the quota itself the
-/// alarm would come and go.
+/// alarm NOSPACE would come and go.
 const ROOM_PERCENT: u64 = 90;
-/// Copies stop at this share of the quota. At the quota itself, the alarm would stop the changes of
-/// the shards that the member holds already.
+/// A member stops copying shards from others at this share of the quota. At the quota itself, the
+/// alarm would stop the changes of the shards that the member holds already.
 const COPIES_STOP_AT_PERCENT: u64 = 95;
 /// The key with which the API servers of Kubernetes agree on which of them compacts.
 const COMPACTION_KEY: &[u8] = b"compact_rev_key";
-/// Its value is a revision in decimal digits.
+/// The longest value of that key, which is a revision in decimal digits.
 const COMPACTION_VALUE_BYTES_MAX: usize = 20;
 /// Writes of that key may fill the store up to this share of the quota. A store can reach twice
 /// its quota while it takes new data in the place of history that turns out to be small.
 const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
-/// A disk is full with fewer free bytes. They are for the changes that are in memory or on their
-/// way by then, and for the deletions that make room.
+/// A disk counts as full when fewer bytes than this are free. The rest is for the changes that are
+/// in memory or on their way by then, and for the deletions that make room.
 const FREE_BYTES_MIN: u64 = 128 << 20;
-/// A small disk needs only one part in this many to be free.
+/// On a small disk, the least free bytes and inodes are only its total divided by this.
 const FREE_SHARE: u64 = 8;
-/// A disk is also full with fewer free inodes. They are for the same work, which makes new files.
+/// A disk also counts as full when fewer inodes than this are free. The rest is for those changes
+/// and deletions, which make new files.
 const FREE_INODES_MIN: u64 = 128;
 
 /// The part of a replica's state that changes with each write.
@@ -58,7 +59,7 @@ pub struct DiskSpace {
 /// The quota of a replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Quota {
-    /// 0 for none.
+    /// The most bytes of the store, as [`Usage::bytes`] counts them; 0 for no limit.
     pub limit_bytes: u64,
     pub flaw: Option<MaintenanceFlaw>,
 }
@@ -108,7 +109,8 @@ impl DiskSpace {
         FREE_BYTES_MIN.min(self.size_bytes / FREE_SHARE)
     }
 
-    /// At the limit itself the alarm would come and go with each segment of the log.
+    /// Whether the free bytes and inodes are one and a half times their minimum. At the minimum
+    /// itself the alarm would come and go with each segment of the log.
     fn has_room_again(self) -> bool {
         self.free_bytes >= self.free_bytes_min() / 2 * 3 && self.free_inodes >= self.free_inodes_min() / 2 * 3
     }
@@ -124,9 +126,11 @@ impl Quota {
         self.limit_bytes > 0 && used_bytes >= self.limit_bytes / 100 * COPIES_STOP_AT_PERCENT
     }
 
-    /// Whether a store that was `full` has room again. One large request raises the alarm far below
-    /// the quota, so the store must also have been compacted since, or have shrunk.
+    /// Whether a store that was full has room again. `full` is its usage at that time, if that is
+    /// known. One large request raises the alarm far below the quota, so the store must also have
+    /// been compacted since, or have shrunk.
     pub fn has_room_again(self, now: Usage, full: Option<Usage>) -> bool {
+        // While the store counts its content anew, its size is too low to be trusted.
         if self.is_full(now) || (now.is_counting && self.limit_bytes > 0) {
             return false;
         }

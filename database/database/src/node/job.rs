@@ -21,8 +21,9 @@ use crate::{Consistency, Level, Query};
 
 /// A job for the [`Replica`](crate::replica::Replica).
 ///
-/// A driver may give the replica reads of its own, when its view lacks the keys. It must have
-/// waited for the consistency, and its ids must be above those of commands.
+/// A driver may give the replica reads of its own, when its view of the store lacks the keys. It
+/// must already have waited as long as the read's consistency requires, and the ids of these reads
+/// must be above those of commands.
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Job {
@@ -53,15 +54,16 @@ pub enum Job {
         span: Span,
         /// The revision, or 0 for the newest.
         revision: Revision,
-        /// The most keys, or 0 for no limit.
+        /// The limit of the client's request, or 0 for none. The answer may have one further key.
         limit: i64,
         /// Whether to leave the values out.
         keys_only: bool,
         /// As in [`Job::Read`].
         consistency: Consistency,
     },
-    /// Read the keys of a lease in a divided keyspace, but for those in ranges where the caller has
-    /// this access. So a permitted request costs nothing for the keys that it has attached.
+    /// Read those keys of a lease in a divided keyspace that the caller may lack the permission
+    /// for. Ranges in which the caller has the needed access are not read at all. So the check of a
+    /// permitted request costs nothing for the keys that the caller has attached.
     #[doc(hidden)]
     DoubtfulLeaseKeys {
         /// The driver's request.
@@ -70,7 +72,7 @@ pub enum Job {
         lease: LeaseId,
         /// The client whose permissions count.
         caller: Caller,
-        /// Whether it has to write the keys, and not to read them.
+        /// Whether the needed access is that to write the keys; otherwise it is that to read them.
         writes: bool,
     },
     /// Fetch the next page of a [backup](crate::backup) of a divided keyspace.
@@ -119,9 +121,10 @@ pub enum Job {
         /// The client's request, if there is one.
         id: Option<RequestId>,
     },
-    /// Asks for [`Done::LastBoot`].
+    /// Look this member's last boot up in the session table, at the end of a recovery.
+    /// [`Done::LastBoot`] follows.
     LastBoot,
-    /// One unit of time has passed in a divided keyspace.
+    /// One [tick](crate::ShardingConfig::tick) has passed in a divided keyspace.
     ShardTick {
         /// The leader that the node knows.
         leader: Option<NodeId>,
@@ -184,12 +187,12 @@ pub enum Done {
         /// The learners that may get the vote of a silent member.
         observers: BTreeSet<NodeId>,
     },
-    /// The list of members has changed, or the node has started with one. It asks for this
-    /// configuration.
+    /// The list of members has changed, or the node has started with one. This is the configuration
+    /// of Raft that the list requires.
     Listed(raft::Configuration),
     /// The result of a [`Job::Snapshot`].
     Snapshot(raft::Done),
-    /// The last boot of this node that has changed something.
+    /// The number of the last boot of this node from which a change was applied.
     LastBoot(u64),
     /// The keyspace is divided. This is repeated whenever the status changes.
     ShardStatus(Box<ShardStatus>),
@@ -202,7 +205,8 @@ pub enum Done {
     },
     /// A change of the map, for the node to propose if it leads.
     ShardChange(ShardChange),
-    /// A call of a peer waits for this entry, which the leader may be holding back.
+    /// A request of a peer's replica waits until this member has applied this entry. The leader may
+    /// be holding the entry back from an observer.
     Awaited(Index),
     /// The decision about a pending transaction over several shards, which is proposed again.
     Decided {
@@ -213,18 +217,20 @@ pub enum Done {
         /// The transaction with its decision.
         decided: Box<Decided>,
     },
-    /// No decision will follow this transaction, because its caller lacks a permission.
+    /// No decision will follow this transaction, because its caller lacks a permission. So the
+    /// leader can release the keys that it has reserved for it.
     Denied(ChangeName),
     /// A move from another cluster has a new phase. The times of all leases begin anew.
     MovePhase {
         /// Whether this cluster decides when leases end.
         ends_leases: bool,
     },
-    /// The store is damaged or sound again, or its repair needs a [`Job::Repair`].
+    /// The store is damaged or intact again, or its repair needs a further job at a certain time.
     Damage {
         /// Whether it is damaged.
         is_damaged: bool,
-        /// The time until that job, in place of an earlier one.
+        /// The time after which the node gives the replica a job, in place of an earlier such
+        /// order. With `None`, the node's timer stays as it is.
         tick_in: Option<Duration>,
     },
     /// The damage of the only member has ended, and its store is durable. It may have given up
@@ -249,9 +255,10 @@ pub struct Applied {
     pub sequences: Vec<u64>,
     /// Changed leases, in order: granted with their time to live, or revoked (`None`).
     pub leases: Vec<(LeaseId, Option<Duration>)>,
-    /// Leases whose remaining time was recorded, after the changes above; `None` for all of it.
+    /// Leases whose remaining time was recorded, after the changes above. `None` means that a lease
+    /// has its full time to live again.
     pub checkpoints: BTreeMap<LeaseId, Option<Duration>>,
-    /// Logins, for the driver: a machine does not know for how long they are used.
+    /// The logins. They are for the driver, because a machine does not know how long they are used.
     pub logins: Vec<Login>,
 }
 
@@ -270,17 +277,19 @@ pub struct ShardStatus {
     pub(crate) log_bytes_max: u64,
     /// The first keys of the shards.
     pub(crate) starts: Vec<Bytes>,
-    /// The shards that take no changes, with their replicas that are in touch and all of them.
+    /// The shards that take no changes, because no majority of their replicas is in touch. The
+    /// numbers are those of the replicas in touch and of all replicas.
     pub(crate) unavailable: Vec<(Span, (u8, u8))>,
-    /// By rank, the entry from which on the changes of a shard wait for its replicas.
+    /// For each shard, in the order of `starts`, the entry from which on its changes wait for its
+    /// replicas to catch up.
     pub(crate) limits: Vec<Index>,
     /// The zones of the members that have one.
     pub(crate) zones: BTreeMap<NodeId, String>,
     /// The members that are announced as away.
     pub(crate) away: BTreeSet<NodeId>,
-    /// The holders of the shards, without repetitions.
+    /// The replicas of the shards, and the complete ones among them. Equal sets are listed once.
     pub(crate) holders: Vec<Holders>,
-    /// Whether the members' reports confirm the complete replicas among them.
+    /// Whether the members' reports confirm all replicas that `holders` lists as complete.
     pub(crate) are_holders_confirmed: bool,
     /// A known bug: the leader takes decisions unchecked.
     pub(crate) skips_validation: bool,
@@ -292,6 +301,7 @@ impl Job {
     /// The [`Job::ReadPage`] for the first page of a range.
     pub fn read_page(id: RequestId, request: &RangeRequest, consistency: Consistency) -> Job {
         let RangeRequest { revision, limit, keys_only, .. } = *request;
+        // A page has no count, so a request that wants only the count reads no keys.
         let span = if request.count_only { NO_KEYS } else { request.range.span() };
         Job::ReadPage { id, span, revision, limit, keys_only, consistency }
     }

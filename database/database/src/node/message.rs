@@ -14,7 +14,7 @@ use crate::{LeaseTime, Level};
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Message {
-    /// Consensus.
+    /// A message of Raft.
     Raft(raft::Message),
     /// Proposals for the leader, in the order in which they were made. Each is an encoded
     /// [`Envelope`](crate::change::Envelope), and there is at least one.
@@ -55,7 +55,7 @@ pub enum Message {
     },
     /// A message about the sender itself.
     Member(MemberMessage),
-    /// A question of a replica whose store is damaged, or the response.
+    /// A request of a member whose store or log is damaged, or the response.
     Repair(RepairMessage),
 }
 
@@ -77,9 +77,9 @@ pub enum MemberMessage {
 }
 
 impl Message {
-    /// Whether a driver should let it pass entries, snapshots and other bulk. Heartbeats, votes and
-    /// reads are urgent. The answers to appends are not, so a busy link carries one stream.
-    /// Nor is the request to take over, which must not pass the last entries.
+    /// Whether a driver should let this message overtake entries, snapshots and other bulk.
+    /// Heartbeats, votes and reads are urgent. The answers to appends are not, so that a busy link
+    /// carries only one stream. Nor is `TimeoutNow`, which must not overtake the last entries.
     pub fn is_urgent(&self) -> bool {
         use raft::Message::{Append, Appended, Committed, Rejected, Snapshot, TimeoutNow};
         match self {

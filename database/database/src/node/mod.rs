@@ -1,8 +1,11 @@
 //! One database node: a state machine that takes all decisions, and gives its
 //! [`Replica`](crate::replica::Replica) the work on the store.
 //!
-//! The node numbers its boots and truncates its log. Its private part, the *group*, has Raft and
-//! the pending requests.
+//! This file numbers the node's boots, exchanges format levels with the peers, and truncates the
+//! log. All other inputs go to the *group* (`group/`), which has Raft and the pending requests.
+//!
+//! The boot number is a part of the name of each change that the node proposes, so no two lives may
+//! use the same one. It is written to the log at each start, and all outputs wait for that write.
 
 mod command;
 mod config;
@@ -47,15 +50,17 @@ pub struct Node {
     group: Group,
     /// The number of this boot, from 1.
     boot: u64,
-    /// The write with that number.
+    /// The last write of that number to the log.
     boot_ticket: Ticket,
     /// Whether that write is durable. Until then no output of this boot leaves the node.
     boot_durable: bool,
     /// The newest durable write.
     durable: Ticket,
+    /// Which writes of the log are still needed, and which are not synced.
     log: LogUsage,
     /// Everything before this write has been truncated.
     truncated: Ticket,
+    /// The format levels that the peers have said they read.
     peers: PeerLevels,
     timers: Timers,
 }
@@ -184,10 +189,12 @@ impl Node {
         self.raft().recovered_at()
     }
 
-    /// Whether this member has no leader, and its log has all that its [`NodeConfig::remnant`] ends
-    /// with again, durably. It should then start again as a sound one.
+    /// Whether this member, without a leader, has fetched all entries that its damaged log had lost
+    /// (see [`NodeConfig::remnant`]), and has them on disk. It should then start again as a member
+    /// with an intact log.
     pub fn has_restored_log(&self) -> bool {
-        // Raft counts entries as durable that only the store has so far.
+        // Raft also counts entries as durable that only the store has so far, so its last write to
+        // the log must be synced too.
         self.log.unsynced.is_none() && self.group.log_repair.is_done(self.raft())
     }
 
@@ -222,6 +229,7 @@ impl Node {
         self.log.last = self.boot_ticket;
     }
 
+    /// Begins the boot after the last one that the store or the `saved` writes know of.
     fn start(&mut self, cx: &Context<'_>, saved: Vec<Write>, fx: &mut Effects<'_, Node>) {
         let mut of_raft = Vec::with_capacity(saved.len());
         for write in saved {
@@ -240,6 +248,7 @@ impl Node {
         });
     }
 
+    /// Handles any input but the start.
     fn act(&mut self, cx: &Context<'_>, input: Input<Self>, effects: &mut Effects<'_, Self>) {
         let (group, mut fx) = self.split(effects);
         group.begin_step(cx, &mut fx);
@@ -312,7 +321,8 @@ impl Node {
         group.link(cx, peer, up, &mut fx);
     }
 
-    /// Begins a boot after all that this member had before its loss, if it has caught up.
+    /// Ends a recovery, once the replica has reported the last boot that this member had before it
+    /// lost its data. The node goes on with a much higher boot number.
     fn finish_recovery(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Node>) {
         let Some(last) = self.group.recovery.last_boot() else { return };
         self.boot = self.boot.max(last) + FORGOTTEN_BOOTS_MAX;
@@ -347,7 +357,8 @@ impl Node {
     }
 }
 
-/// A message with the format level that this program reads. It `asks` for the peer's, or answers.
+/// A message with the format level that this program reads. If `asks` is set, the peer answers with
+/// its own level.
 fn own_level(asks: bool) -> Message {
     Message::Member(MemberMessage::Reads { level: Level::NEWEST, asks })
 }

@@ -14,7 +14,8 @@ use crate::{LeaseTime, Level};
 /// The version of the encoding of messages and writes.
 pub const WIRE_VERSION: u8 = 1;
 
-/// The channel of all but the messages of shards and repairs.
+/// The channel of all messages but those of shards and repairs. The released types have the id of a
+/// Raft group in this place.
 const MAIN: u32 = 0;
 /// The channel of the messages of shards.
 const SHARDS: u32 = u32::MAX;
@@ -29,7 +30,7 @@ mod message_kind {
     pub const LEASE: u8 = 2;
     pub const LEASE_ANSWER: u8 = 3;
     pub const LEASE_REFUSED: u8 = 4;
-    /// It has no channel.
+    /// No channel follows this kind.
     pub const MEMBER: u8 = 5;
 }
 
@@ -43,7 +44,7 @@ mod member_kind {
 /// The kinds of writes.
 mod write_kind {
     pub const RAFT: u8 = 0;
-    /// It has no channel.
+    /// No channel follows this kind.
     pub const BOOT: u8 = 1;
 }
 
@@ -150,7 +151,7 @@ impl Write {
 record!(LeaseTime { granted, remaining });
 record!(Level { 0 });
 
-/// Its kind has 32 bits. Versions that know only the first kind drop the others.
+/// The kind of such a message has 32 bits. Versions that know only the first kind drop the others.
 impl Codec for MemberMessage {
     fn encode(&self, out: &mut impl BufMut) {
         match *self {

@@ -38,6 +38,7 @@ pub enum AuthChange {
     Compared { at: Index, sums: Vec<(u32, u64)> },
 }
 
+// The binary form. `AddUser` has one tag with a password and one without.
 variants!(AuthChange {
     0 => Enable,
     1 => Disable,
@@ -61,7 +62,7 @@ variants!(AuthChange {
 });
 
 impl AuthChange {
-    /// The change that it stands for when this caller makes it.
+    /// The [`Change`] that this value stands for when `caller` makes it.
     pub fn by(self, caller: Caller) -> Change {
         match self {
             AuthChange::Membership(change) => Change::Membership(Some(caller), change),
@@ -74,7 +75,8 @@ impl AuthChange {
         }
     }
 
-    /// The change of users, if it is one. Both types have the same binary form.
+    /// This value as a [`UserChange`]; `None` for the variants that change something else. Both
+    /// types have the same binary form, so the conversion goes through it.
     fn of_users(&self) -> Option<UserChange> {
         Codec::from_bytes(self.to_bytes())
     }
@@ -93,7 +95,7 @@ impl<K: Kv> Importing<K> {
         change.of_users().is_some_and(|change| self.alters_users(caller, change))
     }
 
-    /// As [`Importing::make_users`], from the first revision.
+    /// As [`Importing::make_users`], with the revision 0.
     ///
     /// # Errors
     /// As [`Importing::make_users`].

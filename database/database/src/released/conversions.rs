@@ -1,8 +1,14 @@
-//! Converts between the released inputs and outputs and their successors.
+//! Converts between the released inputs and outputs of a node and their successors in `node`.
 //!
-//! The released [`Job`] and [`Done`] have no variants for shards. They carry that traffic as bytes
-//! in the cursor of a snapshot for the group [`ROUTER`]. A successor converts to the first group.
-//! A command that proposes a checkpoint of leases has no released form, and its conversion panics.
+//! A conversion from a released value to its successor goes *up*, and drops the value's group. The
+//! opposite one goes *down*, and puts the value into the first group.
+//!
+//! The released enums cannot grow, so newer variants travel in old ones, marked by the groups
+//! [`ROUTER`] and [`REPAIRS`], which no node has. The newer variants of [`Job`] and [`Done`] are
+//! encoded, and carried as the cursor of a snapshot for [`ROUTER`].
+//!
+//! A command that proposes a checkpoint of leases, a step of a move, a mark or a backup's record
+//! has no released form, and its conversion panics.
 
 use std::fmt::{self, Debug, Formatter};
 
@@ -22,8 +28,12 @@ const FIRST: GroupId = GroupId(0);
 /// The group whose messages and timers stand for those of repairs.
 const REPAIRS: GroupId = GroupId(u32::MAX - 1);
 
-/// Converts a type in both directions, and gives it the text of its successor `New`. The arms
-/// after `up` and `down` come before the pairs that hold in both directions, or after them.
+/// Implements `From` in both directions between a released type and its successor `New`, and
+/// `Debug` with the successor's text. The rules make the arms of the two matches, in this order:
+/// - `up pattern => value;` is an arm of the conversion to the successor;
+/// - `[old] = [new];` is a pair of variants that convert into each other;
+/// - `last up pattern => value;` is a further arm of the conversion to the successor;
+/// - `down pattern => value;` is an arm of the conversion to the released type.
 macro_rules! convert {
     ($type:ident {
         $(up $first:pat $(if $guard:expr)? => $first_to:expr;)*
@@ -62,7 +72,8 @@ macro_rules! convert {
     };
 }
 
-/// Gives a type `group`, and `in_group`, which moves all but the traffic of shards to a group.
+/// Gives each type the methods `group` and `in_group`. Its pattern lists the variants that have a
+/// group, and binds that.
 macro_rules! grouped {
     ($($type:ident: $group:ident in $pattern:pat,)*) => {$(
         impl $type {
@@ -75,6 +86,7 @@ macro_rules! grouped {
                 }
             }
 
+            /// This value for the group `id`. One for `ROUTER` keeps that group as its mark.
             pub(super) fn in_group(self, id: GroupId) -> Self {
                 if self.group() == ROUTER { self } else { self.moved_to(id) }
             }
@@ -90,7 +102,8 @@ macro_rules! grouped {
     )*};
 }
 
-/// Encodes and decodes the variants of a successor that travel as bytes.
+/// Defines the two functions that encode and decode those variants of a successor which travel as
+/// bytes. Each variant has a tag of one byte, which its fields follow.
 macro_rules! carried {
     ($encode:ident, $decode:ident: $type:ty { $(
         $tag:literal => $variant:ident $(($item:ident))? $({ $($field:ident),* })?,
@@ -213,7 +226,8 @@ convert!(Refusal {
     [BadTarget] = [BadTarget];
     [NotLeader] = [NotLeader];
     [Outdated(member)] = [Outdated(member)];
-    // The only released refusal that also says that nothing was done, whoever runs the cluster.
+    // `Overloaded` is the only released refusal that also says that nothing was done, whoever runs
+    // the cluster.
     down New::TooLarge | New::Moving => Refusal::Overloaded;
 });
 
@@ -230,6 +244,7 @@ convert!(Reply {
     down New::Refused(refusal) => Reply::Refused(refusal.into());
     // No released job has this reply.
     down New::Receipt(_) => Reply::Completed;
+    // The page travels as the value of the only key of a range.
     down New::BackupPage { revision, page } => {
         let as_keys = |value| RangeResponse { kvs: vec![KeyValue { value, ..KeyValue::default() }], ..RangeResponse::default() };
         Reply::Read { revision, answer: page.map(as_keys).map(Answer::Range) }
@@ -239,6 +254,7 @@ convert!(Reply {
 convert!(Job {
     up Job::Snapshot { group: ROUTER, job: raft::Job::Read { cursor, .. } } => decode_job(cursor).expect("the node has encoded it");
     [Apply { group: FIRST, boot, entries }] = [Apply { boot, entries }];
+    // The released read has no consistency, so its group stands for that.
     [Read { group: FIRST, id, query }] = [Read { id, query, consistency: Consistency::Linearizable }];
     [Read { group: ROUTER, id, query }] = [Read { id, query, consistency: Consistency::Serializable }];
     [Watch { group: FIRST, stream, control }] = [Watch { stream, control }];

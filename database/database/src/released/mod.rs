@@ -36,7 +36,7 @@ pub mod wire;
 
 pub use self::auth::AuthChange;
 
-/// The items at the root of the crate.
+/// The items that `lib.rs` exports at the root of the crate.
 pub mod root {
     pub use super::node::{Group, GroupBoot, Node, NodeConfig, Remembered};
     pub use super::renamed::{Shard, ShardBoot, ShardConfig, ShardTimer};

@@ -1,4 +1,7 @@
 //! The released node: one [`node::Node`] for each group, on one log.
+//!
+//! Each step passes its input to the group that it concerns, and converts that group's effects to
+//! the released types. The log is truncated only as far as all groups allow.
 
 #![allow(missing_docs, reason = "the items are documented at their successors in `node`")]
 
@@ -43,6 +46,7 @@ pub struct Node {
     groups: BTreeMap<GroupId, Group>,
     /// The last boot that the replicas remember.
     boot: u64,
+    /// Everything before this write has been truncated.
     truncated: Ticket,
 }
 
@@ -53,18 +57,21 @@ pub struct Group {
     log: Share,
 }
 
-/// A group's share of the log.
+/// A group's share of the common log. As a `Scope`, it also converts the group's effects.
 #[derive(Default)]
 struct Share {
     group: GroupId,
     /// Whether the group's keyspace was divided before the present step.
     is_divided: bool,
+    /// The group's last write.
     last: Ticket,
+    /// The last of its writes that the group has heard to be durable.
     durable: Ticket,
+    /// The oldest write that the group still needs.
     needed: Ticket,
 }
 
-/// The effects of a [`Node`]. Only that can make them, and so step its groups.
+/// The effects of a [`Node`]. Only a node can make this value, so only a node can step its groups.
 pub struct Fx<'a, 'f>(&'a mut Effects<'f, Node>);
 
 impl Node {
@@ -100,6 +107,7 @@ impl Node {
         self.groups.values_mut().for_each(|group| group.node.set_observer_delay(delay));
     }
 
+    /// Calls `act` with the group `id`. The inputs for `ROUTER` go to the first group.
     fn with_group(
         &mut self,
         id: GroupId,
@@ -223,6 +231,7 @@ impl Group {
     }
 
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
+        // The inner node takes the boot number after the highest that it finds, which is `boot`.
         let before = node::Write::Boot { number: boot - 1 };
         let saved = saved.into_iter().map(node::Write::Raft).chain([before]).collect();
         self.step(cx, Input::Start { saved }, fx);
@@ -269,7 +278,8 @@ impl Group {
 
     fn step(&mut self, cx: &Context<'_>, mut input: Input<node::Node>, fx: &mut Fx<'_, '_>) {
         if let Input::Durable(ticket) = &mut input {
-            // The last durable write may be that of another group.
+            // The last durable write may be that of another group. The inner node expects only
+            // tickets of its own writes, and each of them once.
             *ticket = self.log.last.min(*ticket);
             if std::mem::replace(&mut self.log.durable, *ticket) == *ticket {
                 return;
@@ -304,7 +314,9 @@ impl Scope<node::Node, Node> for Share {
     }
 
     fn work(&mut self, mut job: node::Job, fx: &mut Effects<'_, Node>) {
-        // A program without shards may look its replica up by the group of a read.
+        // A serializable read would get the group `ROUTER`, but a program without shards may look
+        // its replica up by the group of a read. With all keys at hand, the replica ignores the
+        // consistency.
         if let (node::Job::Read { consistency, .. }, false) = (&mut job, self.is_divided) {
             *consistency = Consistency::Linearizable;
         }

@@ -121,7 +121,7 @@ impl From<change::Change> for Change {
             New::Cluster(None, change) => Self::Member(change),
             New::Membership(None, change) => Self::Membership(change),
             New::Cluster(Some(caller), change) => Self::Auth(caller, AuthChange::Alarm(change)),
-            // The released form has no place for the limit.
+            // The released form has no place for the limit on learners in `FurtherLearner`.
             New::Membership(Some(caller), change) | New::FurtherLearner { caller, change, .. } => {
                 Self::Auth(caller, AuthChange::Membership(change))
             }
@@ -132,7 +132,7 @@ impl From<change::Change> for Change {
                 let login = AuthChange::Login { token: token.unwrap_or_default(), user, checked };
                 Self::Auth(Caller::Member, login)
             }
-            // The released form has none of these, and this change does nothing.
+            // The released form has none of these, so they become a change that does nothing.
             New::Move(_) | New::Time(_) | New::Backup(_) => Self::LeaseCheckpoint(Vec::new()),
             New::Decided(caller, decided) => Self::Auth(caller, AuthChange::Decided(decided)),
             New::Votes(caller, change) => Self::Auth(caller, AuthChange::Votes(change)),

@@ -156,6 +156,7 @@ impl<K: Kv> Replica<K> {
         fn report_of(&self, member: NodeId) -> Option<&Report>;
     }
 
+    /// Runs `work` on the inner replica, and adds its output to `out` in the released types.
     fn with_output<T>(
         &mut self,
         out: &mut Output<Node>,
@@ -168,10 +169,12 @@ impl<K: Kv> Replica<K> {
         result
     }
 
+    /// The writes of this replica's group, as the inner replica takes them.
     fn own(&self, saved: &[Write]) -> Vec<node::Write> {
         writes_of(self.group, saved).cloned().map(node::Write::Raft).collect()
     }
 
+    /// Converts the result of a forced start to writes of this replica's group.
     fn in_group(&self, (writes, last): (Vec<node::Write>, EntryId)) -> (Vec<Write>, EntryId) {
         (writes.into_iter().map(|write| Write::from(write).in_group(self.group)).collect(), last)
     }
@@ -220,6 +223,7 @@ impl<K: Kv> Worker<Node> for Replicas<K> {
     }
 
     fn idle(&mut self, _: Mono, out: &mut Output<Node>) -> bool {
+        // Every replica takes its step, even if an earlier one has more to do.
         self.replicas.values_mut().fold(false, |has_more, replica| replica.idle(out) | has_more)
     }
 }

@@ -22,7 +22,8 @@ use crate::{
 #[deprecated(note = "`node::Node` has one group")]
 pub struct GroupId(pub u32);
 
-/// The group of the traffic of shards. In a [`Job::Read`] it marks a serializable read.
+/// The id that marks the traffic of shards; no real group has it. In a [`Job::Read`] it marks a
+/// serializable read.
 #[deprecated(note = "the types in `node` have variants for the traffic of shards")]
 pub const ROUTER: GroupId = GroupId(u32::MAX);
 

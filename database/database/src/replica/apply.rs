@@ -1,4 +1,7 @@
 //! Applies committed entries in batches, and tells clients, watches and the node of the results.
+//!
+//! A batch reaches the engine in one write, and nobody hears of its results before that. An entry
+//! that meets damage is taken back, and waits for the repair together with all later ones.
 
 use bytes::Bytes;
 use synod_machine::{Output, RequestId};
@@ -19,7 +22,8 @@ use crate::node::{Applied, Done, Node};
 use crate::shard_map::ShardChange;
 use crate::watch::HubOutput;
 
-/// Applies entries for a boot of the node, without those that are applied already.
+/// Applies entries, but skips those that are applied already. `boot` is the node's boot number:
+/// clients wait only for the proposals of that boot.
 pub(super) fn apply<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
@@ -28,6 +32,7 @@ pub(super) fn apply<K: Kv>(
     out: &mut Output<Node>,
 ) {
     let state = &mut base.state;
+    // A node in a new boot learns the members, the phase of a move and the checkpoints of leases.
     if state.boot != boot {
         state.boot = boot;
         state.report_list(out);
@@ -66,7 +71,8 @@ pub(super) fn apply<K: Kv>(
     }
 }
 
-/// Ends the pause of a copy, if there is one, and applies the entries that have waited for it.
+/// Ends the pause in which the copy of a shard fetches its last pages, if there is one, and applies
+/// the entries that have waited for it.
 pub(super) fn resume<K: Kv>(base: &mut Base<K>, sharding: &mut Sharding, out: &mut Output<Node>) {
     if let Some(entries) = sharding.end_pause() {
         apply(base, sharding, base.state.boot, entries, out);
@@ -97,14 +103,16 @@ fn prepare_batch<K: Kv>(
     Ok(())
 }
 
-/// Whether a batch takes this further entry. It ends after an entry that has given up a range, and
-/// before a compaction that could remove events which watches still need.
+/// Whether a batch takes this further entry. A batch ends after an entry that has given up a lost
+/// shard, and before a compaction that could remove events which watches still need.
 fn may_join<K: Kv>(state: &State<K>, batch: &Batch, entry: &Entry) -> bool {
     batch.abandoned.is_none() && !(batch.is_watched && is_blocked_compaction(state, entry))
 }
 
-/// Whether an entry is a compaction, while range tombstones have events that are not written.
+/// Whether an entry compacts the history while the store has range tombstones. Such a tombstone
+/// stands for a large deletion whose events are not in the history yet, so watches could miss them.
 fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
+    // Giving up a shard and skipping revisions compact the history, too.
     let is_compaction = |Envelope { change, .. }| {
         matches!(change.own_or_mirrored_operation(), Some(Operation::Compact { .. }))
             || matches!(change, Change::Shards(_, ShardChange::Abandon(_)))
@@ -113,7 +121,7 @@ fn is_blocked_compaction<K: Kv>(state: &State<K>, entry: &Entry) -> bool {
     state.store.has_range_tombstones() && Envelope::of(entry).is_some_and(is_compaction)
 }
 
-/// Returns the entry if it needs damaged data. It has been taken back then.
+/// Applies one entry. If it needs damaged data, it is taken back and returned as the error.
 fn apply_entry<K: Kv>(
     base: &mut Base<K>,
     sharding: &mut Sharding,
@@ -173,6 +181,7 @@ fn apply_command<K: Kv>(
     if Sharding::applies_in_parts(state, &envelope.change) {
         return sharding.apply(base, index, size, envelope, batch);
     }
+    // A change that was sent twice is applied only once.
     if !state.sessions.is_new(&envelope) {
         return Ok(());
     }
@@ -180,6 +189,7 @@ fn apply_command<K: Kv>(
     let Envelope { origin, boot, sequence, .. } = envelope;
     let reply = state.change(index, envelope, batch)?;
     sharding.follow_entry(state, index);
+    // The replaced store is durable already.
     if batch.has_emptied_store {
         base.persistence.settle();
     }
@@ -210,7 +220,8 @@ fn finish_batch<K: Kv>(
         "expected revision {published} or a later one after a batch, found {revision}"
     );
 
-    // Watches end where keys or their history are gone.
+    // Watches end where keys or their history are gone. `unblocked` has the streams of these
+    // watches, whose requests for progress may have an answer now.
     let mut outputs = HubOutput::new();
     let mut unblocked = Vec::new();
     if let Some(range) = &batch.abandoned {
@@ -230,7 +241,7 @@ fn finish_batch<K: Kv>(
             RevisionEvents::Later(range) => base.hub.publish_later(*revision, range),
         }
     }
-    // Progress vouches for all earlier events, so it follows those of the batch.
+    // A report of progress vouches for all earlier events, so it follows those of the batch.
     for stream in unblocked {
         base.hub.answer_progress(stream, revision, &mut outputs);
     }

@@ -16,20 +16,24 @@ use crate::watch::{Hub, HubOutput, WatchControl};
 
 /// The most pages of history that are read for watches before other jobs have their turn.
 const CATCH_UP_PAGES_MAX: usize = 64;
-/// A step that expands a range tombstone counts as this number of steps: it writes keys, and
-/// possibly their versions, while other steps only remove entries.
+/// A step of the sweep that expands a range tombstone into deletions of single keys counts as this
+/// number of steps: it writes keys, and possibly their versions, while other steps only remove
+/// entries.
 const EXPANSION_STEPS: usize = 8;
-/// A step of a catch-up reads so many further pages for each run of events that it has missed.
+/// A step of a catch-up reads this many further pages for each of the [`Base::missed_runs`].
 const PAGES_PER_MISSED_RUN: usize = 2;
 
 pub(super) struct Base<K: Kv> {
     pub state: State<K>,
     pub persistence: Persistence,
     pub reports: Reports,
+    /// The watches of this member's clients.
     pub hub: Hub,
-    /// The runs of events that were published while watches waited for history. The next step reads
-    /// two further pages for each, so that these watches gain on the writers.
+    /// The number of runs of events (see `batch.rs`) that were published while watches waited for
+    /// history. The next step of the catch-up reads further pages for each, so that these watches
+    /// gain on the writers.
     pub missed_runs: usize,
+    /// The work that waits because the store is damaged.
     pub impairment: Impairment,
     /// The driver's limit for the changes of the next steps of a sweep.
     pub sweep_changes_max: usize,
@@ -94,7 +98,9 @@ impl<K: Kv> Base<K> {
         let changes = config.compact_step_changes.min(self.sweep_changes_max);
         let sweep = self.impairment.sweep(store, changes);
         *compacting = sweep != Some(Sweep::Done);
-        // The watches of a large deletion wait for its history, and learn of a break there.
+        // Expanding a large deletion may break the history of lost keys. No watch has to be
+        // cancelled for that here: those of the deletion wait for its history, and learn of the
+        // break there.
         store.take_broken_history();
         let found = store.revision();
         assert!(found == revision, "expected a sweep to keep the revision {revision}, found {found}");
@@ -130,7 +136,7 @@ impl<K: Kv> Base<K> {
         reply_to_watches(outputs, out);
     }
 
-    /// Feeds the watches that are behind some history. Returns whether there is more.
+    /// Feeds some pages of history to the watches that are behind. Returns whether there is more.
     pub fn catch_up_watches(&mut self, out: &mut Output<Node>) -> bool {
         let history = self.impairment.history(self.state.store.view());
         let missed_runs = std::mem::take(&mut self.missed_runs);
@@ -156,6 +162,7 @@ impl<K: Kv> Base<K> {
         Ok(())
     }
 
+    /// Records that a state has become durable, and tells the node.
     fn report_persisted(&mut self, Persisted { point, held }: Persisted, out: &mut Output<Node>) {
         // The node drops its log up to this entry.
         let found = point.index;
@@ -170,7 +177,8 @@ impl<K: Kv> Base<K> {
         outcomes.forget_through(point.index);
         let before = std::mem::replace(&mut holdings.persisted, PersistedKeys { index: point.index, held });
 
-        // The node has to know the truncation point before it truncates.
+        // The status of the shards comes first, since it says how far the node may truncate its
+        // log.
         self.reports.note_persisted(&self.state, &before, out);
         out.done(Done::Persisted(point));
     }

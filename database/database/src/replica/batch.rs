@@ -8,22 +8,24 @@ use crate::change::ChangeName;
 use crate::node::{Applied, Reply};
 use crate::watch::bytes_of;
 
-/// Consecutive revisions reach a watch as one output, up to this many events and bytes. One message
-/// for many events costs the member and the client far less than one for each.
+/// Consecutive revisions reach a watch as one output, a *run*, up to this many events and bytes.
+/// One message for many events costs the member and the client far less than one for each.
 const RUN_EVENTS_MAX: usize = 256;
 const RUN_BYTES_MAX: usize = 256 << 10;
 
+/// The results that wait until their entries are in the engine (`finish_batch` in `apply.rs`).
 #[derive(Default)]
 pub(super) struct Batch {
     /// Whether there are watches. Otherwise no events are collected.
     pub is_watched: bool,
+    /// The results for the node.
     pub applied: Applied,
-    /// The runs of revisions, each with its last one.
+    /// The results for watches: the last revision and the events of each run.
     pub revisions: Vec<(Revision, RevisionEvents)>,
     pub replies: Vec<(RequestId, Reply)>,
     /// The transactions on a divided keyspace whose callers lacked a permission.
     pub denied: Vec<ChangeName>,
-    /// The range that the last entry has given up. No further entry joins the batch then.
+    /// The lost shard that the last entry has given up. No further entry joins the batch then.
     pub abandoned: Option<AbandonedRange>,
     /// Whether the move from another cluster has a new phase.
     pub has_new_phase: bool,
@@ -42,6 +44,7 @@ pub(super) struct AbandonedRange {
 pub(super) enum RevisionEvents {
     Now {
         events: Vec<Event>,
+        /// The total size of the events.
         bytes: usize,
     },
     /// A range tombstone deleted keys of this range. The history has the events later.
@@ -54,7 +57,8 @@ impl Batch {
         if self.is_watched { Events::Collect } else { Events::Skip }
     }
 
-    /// Keeps the events of a revision, or the range whose events come `later`.
+    /// Keeps the events of a revision for the watches. If the revision has left a range tombstone,
+    /// `later` is its range, and is kept in place of the events.
     pub fn add_revision(&mut self, revision: Revision, events: Vec<Event>, later: Option<KeyRange>) {
         match later {
             Some(range) if self.is_watched => self.revisions.push((revision, RevisionEvents::Later(range))),

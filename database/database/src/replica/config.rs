@@ -72,7 +72,7 @@ impl ReplicaConfig {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ShardingConfig {
-    /// The unit of all times below.
+    /// The interval of the node's ticks. The replica measures all times below in these steps.
     pub tick: Duration,
     /// The time between two reports of a member.
     pub report_every: Duration,
@@ -80,9 +80,11 @@ pub struct ShardingConfig {
     pub silence: Duration,
     /// A member is behind if it lacked, at its last report, an entry that is older than this.
     pub lag_max: Duration,
-    /// Writers may always be this number of entries ahead of a replica that is not behind.
+    /// The log may always be this number of entries ahead of a replica that is not behind. Beyond
+    /// that, changes may have to wait for the replica.
     pub lag_entries_min: u64,
-    /// After this time without an answer, a call goes to the next replica.
+    /// After this time without an answer, a call (a request to a replica of a shard) goes to the
+    /// next replica.
     pub call_timeout: Duration,
     /// A client's request fails after this time without any progress.
     pub patience: Duration,
@@ -94,14 +96,14 @@ pub struct ShardingConfig {
     /// A larger answer travels in pieces of this size. A page ends after a whole key or event, and
     /// an event with its previous version can be larger than any frame.
     pub piece_bytes: usize,
-    /// The most bytes of results that are kept for other members.
+    /// The most bytes of the results of changes that are kept for the members which proposed them.
     pub results_bytes_max: usize,
     /// The most bytes of shards that a member copies from others in a second.
     pub copy_bytes_per_second: u64,
     /// The most bytes of entries that the log keeps in memory for replicas that are away or behind.
-    /// At a quarter of it the leader replaces the replicas that it waits for, if it can. Beyond it
-    /// clients' changes are refused as overloaded. It must be well above the bytes that Raft
-    /// retains by itself, or the refusals never end.
+    /// At a quarter of this bound, the leader replaces the replicas that it waits for, if it can.
+    /// Beyond the bound, clients' changes are refused as overloaded. The bound must be well above
+    /// the bytes that Raft retains by itself, or the refusals never end.
     pub log_bytes_max: usize,
     /// The times and rates of the planner.
     pub planner: PlannerConfig,

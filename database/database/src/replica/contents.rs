@@ -25,7 +25,7 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.view()
     }
 
-    /// Answers a query from the current state.
+    /// Answers a query from the current state. Also returns the revision of that state.
     pub fn answer(&self, query: &Query) -> (Revision, Result<Answer, StoreError>) {
         query::answer(&self.view(), query)
     }
@@ -55,7 +55,7 @@ impl<K: Kv> Replica<K> {
         &self.base.state.auth
     }
 
-    /// The state of the move from another cluster. Each change makes a new one.
+    /// The state of the move from another cluster. Each change of it makes a new `Arc`.
     #[doc(hidden)]
     pub fn move_state(&self) -> &Arc<MoveState> {
         &self.base.state.moving

@@ -94,6 +94,7 @@ impl<K: Kv> Host for Base<K> {
     }
 
     fn is_recovering(&self) -> bool {
+        // A recovering member has no boot number until it has caught up.
         self.state.boot == 0
     }
 
@@ -130,7 +131,8 @@ impl<K: Kv> Host for Base<K> {
     }
 }
 
-/// The parts beside the base that entries and snapshots need.
+/// The parts of the replica, beside its [`Base`], that are needed to apply entries and to install
+/// snapshots.
 pub(super) struct ApplyingParts<'r, K: Kv> {
     pub sharding: &'r mut Sharding,
     pub snapshots: &'r mut Snapshots<K>,

@@ -4,8 +4,8 @@ use synod_storage::mvcc::StoreError;
 
 use crate::level::exit_with;
 
-/// Unwinds with the reason, which the driver reports. There is no panic message or backtrace: a
-/// full disk is not a bug.
+/// Returns the value, or ends the member after any error of the store. It unwinds with the reason,
+/// which the driver reports. There is no panic message or backtrace: a full disk is not a bug.
 pub(super) fn expect_engine<T>(result: Result<T, StoreError>) -> T {
     result.unwrap_or_else(|error| exit_with(format!("the store cannot go on: {error}")))
 }

@@ -58,9 +58,10 @@ impl<K: Kv> Replica<K> {
         self.base.state.store.set_version_cache_bytes(bytes);
     }
 
-    /// If [`idle`](synod_machine::Worker::idle) would remove compacted changes now, limits its
-    /// steps to so many changes, and returns the size of the next. So a driver with a clock can
-    /// bound their time.
+    /// Limits each step of the sweep to `changes_max` changes, and returns the size of the next
+    /// step. So a driver with a clock can bound the time of these steps. If
+    /// [`idle`](synod_machine::Worker::idle) would not sweep now, this returns `None` and does
+    /// nothing.
     #[doc(hidden)]
     pub fn limit_sweep(&mut self, changes_max: usize) -> Option<usize> {
         if !self.base.may_sweep() {

@@ -1,9 +1,9 @@
 //! Makes a member that is down the only voter of its cluster, after the majority was lost.
 //!
-//! In a whole keyspace it gives up all other members. In a divided one they have the other keys, so
-//! the [`Survivor`]s stay as observers, and get the free votes once they have the log. Only members
-//! that are known to fit this member's log stay: one that has applied other entries would answer
-//! with keys that the cluster never had.
+//! In a whole keyspace the member gives up all others. In a divided one they have keys that it
+//! lacks, so the [`Survivor`]s stay as observers, and get the free votes once they have the log.
+//! Only members that are known to fit this member's log stay: one that has applied other entries
+//! would answer with keys that the cluster never had.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,14 +25,15 @@ use crate::session::INTERNAL;
 use crate::shard_map::SpanSet;
 use crate::{ListedMember, MembershipAction, MembershipChange, Observed};
 
-/// The state of a member of a divided keyspace that runs without a leader.
+/// The state of another member of a divided keyspace, which still runs but has no leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     term: Term,
     /// The last entry that it knows to be committed.
     committed: EntryId,
-    /// The last entry that it has applied, and the keys that it holds there.
+    /// The last entry that it has applied.
     applied: Index,
+    /// The keys that it holds at that entry.
     pub(crate) held: SpanSet,
 }
 
@@ -53,7 +54,8 @@ impl Survivor {
         let held = held_keys_of(view)?;
         let Some(((point, _), held)) = point.zip(held) else { return Ok(None) };
 
-        // After a snapshot of the shared state, the store is ahead of the log.
+        // A snapshot of a divided keyspace has only the state that all members share. After one,
+        // the store is ahead of the log.
         let committed = if point.index > committed.index { point.last_included() } else { committed };
         Ok(Some(Survivor { term, committed, applied: point.index, held }))
     }
@@ -87,10 +89,10 @@ pub enum ForceRefusal {
 }
 
 impl<K: Kv> Replica<K> {
-    /// The writes that make this member the only voter of its cluster, when they are appended to
-    /// its log `saved` while it is down. Also returns their last entry, which counts as committed.
-    /// `members` are the members that it knows, itself included. The `survivors` of a divided
-    /// keyspace stay as observers.
+    /// Returns the writes that make this member the only voter of its cluster, and their last
+    /// entry, which counts as committed. The caller appends them to the member's log `saved` while
+    /// the member is down. `members` are the members that it knows, itself included. The
+    /// `survivors` of a divided keyspace stay as observers.
     ///
     /// All entries of the log stay, committed or not, so that nothing is lost which this member
     /// has.
@@ -137,7 +139,9 @@ fn check<K: Kv>(
         return Err(ForceRefusal::Behind(*id));
     }
 
-    // A replica that lacks entries which have left the log can only copy them from another.
+    // A replica that lacks entries which have left the log can only copy them from another. So a
+    // survivor counts only if it has applied all entries up to the `base` of the log. If the store
+    // is ahead of the log, `writes` begins the log anew at the store's entry.
     let is_ahead = is_ahead_of(state, last_entry(saved));
     let holds = |member: NodeId, span: &Span, truncation: Index| {
         let base = if is_ahead { state.point.index } else { truncation };
@@ -179,7 +183,8 @@ fn last_term<K: Kv>(state: &State<K>, saved: &[Write]) -> Term {
     term
 }
 
-/// Whether the store has entries that a log with this end lacks, or has in place of older ones.
+/// Whether the store is ahead of a log that ends with `last`: its own last entry has a later term
+/// or a higher index.
 fn is_ahead_of<K: Kv>(state: &State<K>, last: EntryId) -> bool {
     state.point.last_included() > last || state.point.index > last.index
 }
@@ -193,13 +198,15 @@ fn writes<K: Kv>(
 ) -> (Vec<Write>, EntryId) {
     let mut writes = Vec::new();
     let mut last = last_entry(saved);
-    // A log has no base if the first start was never durable.
+    // The log begins anew at the store's entry if it lags behind the store, or has no base. It has
+    // no base if the first start was never durable.
     let has_base = saved.iter().any(|write| matches!(write, Write::Raft(_)));
     if is_ahead_of(state, last) || !has_base {
         last = state.point.last_included();
         writes.push(raft::Write::Reset(state.point.clone()));
     }
 
+    // The forced entries get a term above all that this member and the survivors have seen.
     let seen = survivors.values().map(|survivor| survivor.term).fold(last_term(state, saved), Ord::max);
     let term = Term(seen.0 + 1);
 

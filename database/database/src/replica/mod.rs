@@ -12,7 +12,7 @@
 // - `damage`: the work that waits because the store is damaged, and the repair;
 // - `state`: the store, and what the entries of the log change in it;
 // - `persistence`, `pace` and `reports`: what is durable, and how far the peers have come;
-// - `base`: these with the watches, which all further parts work on;
+// - `base`: the parts above together with the watches, as one value that all further parts work on;
 // - `savepoint`: what is taken back when an entry meets damage;
 // - `sharding`: the work in a divided keyspace;
 // - `apply` and `snapshots`: the two ways in which the state advances;
@@ -122,7 +122,8 @@ impl<K: Kv> Replica<K> {
 impl<K: Kv> Worker<Node> for Replica<K> {
     fn work(&mut self, now: Mono, job: Job, out: &mut Output<Node>) {
         let Replica { base, sharding, .. } = self;
-        // These jobs may let a copy go on, and so end its pause.
+        // These jobs may let the copy of a shard go on. For its last pages a copy *pauses* the
+        // applying of entries (`sharding/copies.rs`), so they may also end such a pause.
         let concerns_copies = matches!(
             job,
             Job::ReadPage { .. }
@@ -157,6 +158,7 @@ impl<K: Kv> Worker<Node> for Replica<K> {
             }
             Job::Watch { stream, control } => base.watch(stream, control, out),
             Job::WatchTaken { stream, outputs } => {
+                // The client has room again, so watches that damage has paused get another try.
                 base.impairment.retry_watches();
                 base.hub.taken(stream, outputs)
             }
@@ -216,10 +218,13 @@ impl<K: Kv> Worker<Node> for Replica<K> {
         more |= self.step_repairs(now, out);
         // The end of a repair begins another count of the store's size.
         more |= was_damaged && !self.base.state.store.is_damaged();
+        // The repair has applied entries that had waited, and calls or watches may depend on them.
         if self.base.state.point.index > applied {
             self.sharding.finish_job(&mut self.base, out);
         }
 
+        // In a divided keyspace the sweep follows a compaction only after a delay, so an idle sweep
+        // need not have reached every awaited revision.
         if !self.base.state.compacting {
             let sweepable = self.sharding.sweepable();
             for awaited in self.awaiting_compaction.extract_if(.., |awaited| awaited.revision <= sweepable) {

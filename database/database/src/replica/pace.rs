@@ -1,12 +1,14 @@
 //! Slows writers down to the speed of the replicas.
 //!
-//! A plain put is answered without any replica, so its client would never feel that they fall
-//! behind. Each replica therefore has a *limit* in the log: its applied entry, plus as many entries
-//! as it has applied in the last half second, plus a floor. This is a window as in TCP. A change
-//! waits at its origin while the log is beyond the limits of most replicas of its shard.
+//! In a divided keyspace a plain put is answered without asking any replica of its shard, so its
+//! client would never feel that they fall behind. Each replica therefore has a *limit* in the log:
+//! its applied entry, plus as many entries as it has applied in the last half second, plus a fixed
+//! number, the *floor*. This is a window as in TCP. A change waits at the member that proposes it
+//! while the log is beyond the limits of most replicas of its shard.
 //!
-//! A slow replica in the minority slows nobody, as a slow follower in Raft. But another shard may
-//! need it for its majority. Then the writers of all its shards wait for it, while it advances.
+//! A slow replica in the minority slows nobody, like a slow follower in Raft. But another shard may
+//! need that replica for its majority. Then the writers of all its shards wait for it, as long as
+//! it advances.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -30,7 +32,8 @@ struct Point {
 }
 
 impl Trail {
-    /// Keeps the newest point that is at least `length` old, and all after it.
+    /// Adds a point. The trail keeps the newest point that is at least `length` old, and all after
+    /// it.
     pub fn note(&mut self, now: Duration, applied: Index, length: Duration) {
         self.points.pop_back_if(|last| last.at == now);
         self.points.push_back(Point { at: now, applied });
@@ -39,7 +42,8 @@ impl Trail {
         }
     }
 
-    /// The entry that was applied at least `length` ago.
+    /// The entry that was applied at least `length` ago; 0 if the trail does not reach that far
+    /// back.
     pub fn before(&self, now: Duration, length: Duration) -> Index {
         match self.points.front() {
             Some(first) if first.at + length <= now => first.applied,
@@ -59,10 +63,12 @@ impl Trail {
 /// The limit of a member that is in touch.
 pub struct Pace {
     pub limit: Index,
+    /// Whether its last reports show that it has applied further entries.
     pub is_advancing: bool,
 }
 
-/// For each shard, the entry from which on its changes wait.
+/// For each shard of the map, the entry from which on its changes wait. `paces` has only the
+/// members that are in touch.
 pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
     // First the limit of each shard is that which a majority of its replicas has reached.
     let mut limits = Vec::new();
@@ -74,7 +80,8 @@ pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
         of_replicas
             .extend(shard.replicas.iter().filter_map(|member| paces.get(member)).map(|pace| pace.limit));
         of_replicas.sort_unstable_by(|one, other| other.cmp(one));
-        // Without a majority in touch, changes are refused at once.
+        // The limits descend, so a majority has reached the middle one. Without a majority in touch
+        // no limit is needed, because changes are refused at once.
         let limit = of_replicas.get(shard.replicas.len() / 2).copied().unwrap_or(UNLIMITED);
         limits.push(limit);
         for member in &shard.replicas {
@@ -83,7 +90,8 @@ pub fn limits(map: &ShardMap, paces: &BTreeMap<NodeId, Pace>) -> Vec<Index> {
         }
     }
 
-    // Then a replica that advances holds all its shards back, as far as one of them needs it.
+    // Then a replica that advances holds all its shards back to its own limit, but never below the
+    // lowest limit that the first pass has given to one of its shards.
     for (shard, limit) in map.shards.iter().zip(&mut limits) {
         for member in &shard.replicas {
             if let Some(pace) = paces.get(member)

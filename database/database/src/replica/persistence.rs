@@ -1,4 +1,7 @@
 //! When the engine makes the applied entries durable, so that the log can drop them.
+//!
+//! One such request to the engine is a *persist*. It runs in the background. The next one is due
+//! when enough entries, bytes or steps of a sweep have piled up since the last one began.
 
 use synod_raft::SnapshotMeta;
 use synod_storage::kv::Kv;
@@ -21,9 +24,9 @@ const FOREIGN_ENTRIES_PER_OWN: u64 = 4;
 
 #[derive(Default)]
 pub(super) struct Persistence {
-    /// The applied entries that are not being made durable yet.
+    /// The number of applied entries that are not being made durable yet.
     pub entries: u64,
-    /// Their bytes, and those of copied pages.
+    /// The bytes of these entries, and of the data that copies and repairs have added.
     pub bytes: usize,
     /// The sizes of the sweeps' steps that are not being made durable yet, in changes.
     swept_changes: usize,
@@ -32,7 +35,7 @@ pub(super) struct Persistence {
 
 /// A state that the engine is making durable.
 struct UnderWay {
-    /// The state is durable once the engine has persisted up to this number.
+    /// The engine's number for this persist. The state is durable once the engine reports it.
     sequence: u64,
     state: Persisted,
 }
@@ -77,13 +80,16 @@ impl Persistence {
         self.swept_changes = self.swept_changes.saturating_add(changes.max(1));
     }
 
+    /// The swept changes that are not being made durable yet, as a number of whole steps.
     fn sweep_steps(&self, config: &ReplicaConfig) -> usize {
         self.swept_changes / config.compact_step_changes.max(1)
     }
 
-    /// Counts an entry of other shards only in part. Each persist writes a table, and small tables
-    /// cost more to write and to merge.
+    /// Takes back most of the count for an entry of `size` bytes that concerns only shards which
+    /// this member does not hold. Each persist writes a table, and small tables cost more to write
+    /// and to merge.
     pub fn discount_foreign_entry(&mut self, config: &ReplicaConfig, index: u64, size: usize) {
+        // Only every fourth index keeps its count. A persist that is due already stays due.
         if !index.is_multiple_of(FOREIGN_ENTRIES_PER_OWN) && self.entries < config.persist_entries {
             self.entries -= 1;
         }

@@ -20,9 +20,9 @@ use crate::Level;
 use crate::change::{Change, Envelope, command_of};
 use crate::node::{StartState, Write};
 
-/// So many entries are applied again by the known bug `apply_again_after_restart`.
+/// The number of entries that the known bug `apply_again_after_restart` applies again.
 const ENTRIES_APPLIED_AGAIN: u64 = 3;
-/// Entries in one batch of the engine.
+/// The most entries in one batch of the engine.
 const BATCH_ENTRIES_MAX: usize = 4_096;
 
 /// The result of [`Replica::replay`].
@@ -37,8 +37,9 @@ pub struct Replayed {
 }
 
 impl<K: Kv> Replica<K> {
-    /// Takes the [`Replica::outcomes`] that an earlier life has saved beside the log `saved`. They
-    /// are complete if it has applied no further entry. Call this before [`Replica::replay`].
+    /// Takes the [`Replica::outcomes`] that an earlier life has saved beside the log `saved`.
+    /// `is_complete` says that this life applied no further entry after it had saved them. Call
+    /// this before [`Replica::replay`].
     #[doc(hidden)]
     pub fn recall_outcomes(&mut self, outcomes: Outcomes, saved: &[Write], is_complete: bool) {
         recall_outcomes(&mut self.base, outcomes, saved, is_complete);
@@ -54,8 +55,9 @@ impl<K: Kv> Replica<K> {
     }
 
     /// Replays the log into a damaged store that no other member will repair. A single voter
-    /// applies its whole log. It ends before an entry whose first outcome it cannot find, and
-    /// returns the number of changes that are left out for this.
+    /// applies its whole log, and any other member the entries up to `committed`. The replay ends
+    /// before an entry whose first outcome cannot be found. Returns the number of changes that are
+    /// left out for that reason.
     ///
     /// # Errors
     /// When the engine fails.
@@ -92,19 +94,22 @@ fn replay<K: Kv>(
         base.state.outcomes.inherit_log(last.index);
     }
 
-    // An entry of the same term comes from the same leader. So it is committed, with all before
-    // it.
+    // The log may lack `committed` itself. But an earlier entry of its term comes from the same
+    // leader, so that entry is committed, with all before it. `known` is the number of these
+    // entries.
     let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
     let known = log.iter().rposition(is_committed).map_or(0, |last| last + 1);
-    // The running member reports an entry that needs a newer program.
+    // The replay stops before an entry that needs a newer program. The running member reports that.
     let known = log[..known].iter().take_while(|entry| level(entry) <= Level::NEWEST).count();
     for batch in log[..known].chunks(BATCH_ENTRIES_MAX) {
         let entries = batch.iter().copied().cloned().collect();
         apply(base, sharding, base.state.boot, entries, &mut Output::default());
     }
-    // The node passes the entries again that need damaged data, when it can be repaired.
+    // Entries that need damaged data are dropped here. The node passes them again once it runs, and
+    // then the store can be repaired.
     let unapplied = base.impairment.drop_stalled();
     let known = known - unapplied;
+    // The output of the replay has reached no node.
     base.reports.forget_status();
     let may_be_behind =
         base.state.point.index < committed.index || log[known..].iter().any(|entry| is_change(entry));
@@ -117,7 +122,8 @@ fn recall_outcomes<K: Kv>(base: &mut Base<K>, outcomes: Outcomes, saved: &[Write
     let log = entries_after(state.point.index, saved);
     let is_of_this_log =
         |last: EntryId| last.index <= state.point.index || log.iter().any(|entry| entry.id() == last);
-    // A forced start on a shortened log gives its indexes to other entries.
+    // The record is ignored if it is about other entries: a forced start on a shortened log uses
+    // the lost indexes again.
     if outcomes.last().is_none_or(is_of_this_log) {
         state.outcomes.recall(outcomes, is_complete, &state.store);
         state.outcomes.forget_through(state.point.index);
@@ -142,6 +148,7 @@ fn replay_last_copy<K: Kv>(
 
     base.state.store.keep_no_values();
     base.state.store.set_tolerance(Tolerance::LastCopy);
+    // The committed entries come first, since they decide whether this member is the only voter.
     replay(base, sharding, saved, committed);
     let is_only_voter = base.state.point.configuration.voters.len() == 1;
     let committed = if is_only_voter { last.unwrap_or(committed) } else { committed };
@@ -164,13 +171,14 @@ fn replay_last_copy<K: Kv>(
     Ok(left_out)
 }
 
-/// The entries of the log that follow the store's last one.
+/// The entries after `applied` of the log that the `saved` writes make.
 pub(super) fn entries_after(applied: Index, saved: &[Write]) -> Vec<&Entry> {
     let mut log: Vec<&Entry> = Vec::new();
     for write in saved.iter().filter_map(Write::of_raft) {
         match write {
             raft::Write::Append(entries) => {
                 let Some(first) = entries.first() else { continue };
+                // An append replaces the entries from its first index on.
                 log.truncate(log.partition_point(|entry| entry.index < first.index));
                 log.extend(entries.iter().filter(|entry| entry.index > applied));
             }
@@ -187,7 +195,8 @@ fn level(entry: &Entry) -> Level {
 
 /// Whether an entry may change an answer to a client.
 fn is_change(entry: &Entry) -> bool {
-    // The members make these by themselves, so one may be at the end of any log.
+    // These records do not count. The members make them by themselves, so one may be at the end of
+    // any log.
     let is_record = |envelope: Envelope| {
         matches!(envelope.change, Change::Publish(_) | Change::Time(_) | Change::Backup(_))
     };

@@ -1,8 +1,12 @@
 //! Reports between the members: which of them are in touch, and what they hold.
 //!
-//! Every member sends its [`Report`] to all others. From it they take its [`Condition`], choose the
-//! replicas for their calls, set the [pace](super::pace) of writers, and refuse changes of shards
-//! with too few replicas. The leader also settles the map by it.
+//! In a divided keyspace, every member sends its [`Report`] to all others. From it they take its
+//! [`Condition`], choose the replicas for their calls, set the [pace](super::pace) of writers, and
+//! refuse changes of shards with too few replicas. The leader also *settles* the map by the
+//! reports: it proposes which members count as replicas, and how far the log may be truncated.
+//!
+//! The *rank* of a shard is its place in the map, and its *sources* are the members that can be
+//! asked for its keys. All times are on the replica's clock, which is the sum of the node's ticks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,13 +23,17 @@ use crate::node::{Done, Node, ShardStatus};
 use crate::shard_map::messages::LoadReport;
 use crate::shard_map::{Condition, CopyProgress, Plan, Report, ShardChange};
 
-/// A request waits up to this multiple of its patience for a replica that works off a backlog.
+/// A request waits up to this multiple of the configured `patience` for a replica that works off a
+/// backlog.
 const BACKLOG_PATIENCES: u32 = 10;
-/// The floor of the window of a member that is behind is the usual one divided by this.
+/// The *floor* is the number of entries that the log may always be ahead of a replica. For a member
+/// that is behind, it is the configured `lag_entries_min` divided by this.
 const BEHIND_FLOOR_DIVISOR: u64 = 64;
-/// A member reports at the next tick once it has applied the floor divided by this.
+/// A member reports early once the entries that it has applied since its last report exceed
+/// `lag_entries_min` divided by this.
 const PROGRESS_FLOOR_DIVISOR: u64 = 16;
-/// After a call has timed out, its member is asked last for this multiple of the time of silence.
+/// After a call has timed out, its member is asked last for this multiple of the configured
+/// `silence`.
 const SLOW_SILENCES: u32 = 4;
 /// A member's id modulo this shifts its order of the sources of a shard.
 const SPREAD_MODULUS: u64 = 61;
@@ -33,7 +41,7 @@ const SPREAD_MODULUS: u64 = 61;
 #[derive(Default)]
 pub(super) struct Reports {
     peers: BTreeMap<NodeId, Peer>,
-    /// The number of this member's last report.
+    /// The sequence number of this member's last report.
     sent: u64,
     /// The applied entry in this member's last report to all.
     reported: Index,
@@ -51,8 +59,9 @@ pub(super) struct Reports {
 
 #[derive(Default)]
 struct Peer {
-    /// A peer that was never heard counts as heard at the start.
+    /// When its last message arrived. A peer that was never heard counts as heard at the start.
     heard: Duration,
+    /// Whether its link has gone down since that message.
     is_down: bool,
     report: Option<Report>,
     /// When that report arrived.
@@ -66,7 +75,8 @@ struct Peer {
     slow_until: Duration,
 }
 
-/// The place of a member among the sources of a shard. The lowest is asked first.
+/// How promising a member is as a source of a shard. The member with the lowest value is asked
+/// first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Promise {
     condition: Condition,
@@ -74,9 +84,10 @@ struct Promise {
     is_slow: bool,
 }
 
-/// Shards that are shared out among sources, all by rank.
+/// The result of [`Reports::cover`]. It names shards by their ranks.
 #[derive(Default)]
 pub(super) struct Cover {
+    /// The shards to ask each member for.
     pub shares: BTreeMap<NodeId, Vec<usize>>,
     /// The shards that none of the sources holds.
     pub others: Vec<usize>,
@@ -106,12 +117,13 @@ impl Reports {
         self.peers.get(&member)?.load.as_ref()
     }
 
-    /// Whether a member knows all kinds of requests that this one does.
+    /// Whether a member's program knows all kinds of requests that this one does. The older
+    /// programs send no report of their load.
     pub fn is_current<K: Kv>(&self, state: &State<K>, member: NodeId) -> bool {
         member == state.config.me || self.load_of(member).is_some()
     }
 
-    /// Whether all [`Reports::sources`] of a shard do.
+    /// Whether all [`Reports::sources`] of a shard know all kinds of requests.
     pub fn are_sources_current<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
         self.sources(state, rank).into_iter().all(|member| self.is_current(state, member))
     }
@@ -151,10 +163,12 @@ impl Reports {
             self.of(member).map(|report| &report.held)
         };
         let lacks = held.is_some_and(|held| !held.covers(span));
+        // Conditions are ordered from the best to the worst.
         self.condition(state, member).max(if lacks { Condition::Lacking } else { Condition::Sound })
     }
 
-    /// Whether no running member holds a shard. One that only a peer hears may hold it.
+    /// Whether no running member holds a shard. A member that is out of touch with this one may
+    /// still run and hold it, if a peer reports to hear it.
     pub fn is_lost<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
         let shard = &state.map.shards[rank];
         let span = state.map.span(rank);
@@ -169,8 +183,8 @@ impl Reports {
         })
     }
 
-    /// Whether a request to these replicas has failed. Busy is not absent: it gets more time while
-    /// one of them works off a backlog.
+    /// Whether a request to these replicas has failed, because its `deadline` has passed. The
+    /// request gets more time while one of them is behind, but works off its backlog.
     pub fn is_overdue<'m, K: Kv>(
         &self,
         state: &State<K>,
@@ -185,7 +199,8 @@ impl Reports {
         deadline < state.now && (last < state.now || !replicas.any(works))
     }
 
-    /// The members to ask for the keys of a shard, the most promising first.
+    /// The members to ask for the keys of a shard, the most promising first. If this member holds
+    /// the shard, it is the only one.
     pub fn sources<K: Kv>(&self, state: &State<K>, rank: usize) -> Vec<NodeId> {
         let is_held = state.holdings.held().covers(&state.map.span(rank));
         if is_held { vec![state.config.me] } else { self.other_sources(state, rank) }
@@ -199,7 +214,8 @@ impl Reports {
         let mut members: Vec<NodeId> =
             shard.replicas.union(&shard.target).copied().filter(|id| *id != me).collect();
 
-        // Each member begins with the replica that follows it, which spreads the load.
+        // The list is rotated by an amount that differs between members and between shards, which
+        // spreads the load. The sort is stable, so equally promising members keep that order.
         let following = members.partition_point(|member| *member < me);
         let spread = (following + rank + (me.0 % SPREAD_MODULUS) as usize) % members.len().max(1);
         members.rotate_left(spread);
@@ -208,8 +224,9 @@ impl Reports {
         members
     }
 
-    /// Shares some shards out among few sources, but for the `avoided` ones. Each `turn` prefers
-    /// another one among equal sources.
+    /// Chooses a source for each of the shards with these `ranks`, so that few members are asked.
+    /// The `avoided` members are never chosen. Each value of `turn` prefers another one among
+    /// equally promising sources.
     pub fn cover<K: Kv>(
         &self,
         state: &State<K>,
@@ -246,7 +263,7 @@ impl Reports {
         }
     }
 
-    /// Advances the time by one tick.
+    /// Follows a tick: notes this member's progress, and lets the status be computed again.
     pub fn tick<K: Kv>(&mut self, state: &State<K>) {
         self.trail.note(state.now, state.point.index, own_trail_length(state));
         let progress = state.point.index.0.saturating_sub(self.reported.0);
@@ -265,6 +282,7 @@ impl Reports {
         self.peers.entry(member).or_default().is_busy = true;
     }
 
+    /// Notes that a message of a member has arrived.
     pub fn note_heard<K: Kv>(&mut self, state: &State<K>, member: NodeId) {
         if !self.is_in_touch(state, member) {
             self.forget(member);
@@ -279,16 +297,18 @@ impl Reports {
         self.review_status();
     }
 
-    /// A member that returns may have lost its disk meanwhile, so its last report no longer counts.
+    /// Forgets the reports of a member that returns, since it may have lost its disk meanwhile.
     pub fn forget(&mut self, member: NodeId) {
         let peer = self.peers.entry(member).or_default();
         *peer = Peer { heard: peer.heard, is_down: peer.is_down, ..Peer::default() };
         self.review_status();
     }
 
+    /// Takes a peer's report, unless it has been overtaken by a newer one.
     pub fn take<K: Kv>(&mut self, state: &State<K>, from: NodeId, report: Report) {
         let peer = self.peers.entry(from).or_default();
-        // A late report from before the loss of a disk may have a higher number than all that follow.
+        // A late report from before the loss of a disk may have a higher number than all that
+        // follow. So any report replaces one that is old.
         let is_outdated = peer.reported_at + state.config.sharding.silence <= state.now;
         if is_outdated || peer.report.as_ref().is_none_or(|known| known.number < report.number) {
             peer.trail.note(state.now, report.applied, state.config.sharding.report_every);
@@ -298,6 +318,8 @@ impl Reports {
         }
     }
 
+    /// Takes a member's report of its load, unless it has been overtaken by a newer one. A known
+    /// load that is of another boot than the member's last report is always replaced.
     pub fn take_load(&mut self, from: NodeId, report: LoadReport) {
         let Peer { load, report: last, .. } = self.peers.entry(from).or_default();
         let is_of_other_boot = |known: &LoadReport| {
@@ -374,19 +396,21 @@ impl Reports {
         self.status_of = None;
     }
 
-    /// Makes the next job repeat the status, because the last one has reached no node.
+    /// Makes the next job repeat the status. This is for a replay, whose output reaches no node.
     pub fn forget_status(&mut self) {
         self.status = None;
         self.status_of = None;
     }
 
-    /// Follows a persist, which may have made other keys durable than those from `before`.
+    /// Follows a persist. `before` is what was durable until then.
     pub fn note_persisted<K: Kv>(
         &mut self,
         state: &State<K>,
         before: &PersistedKeys,
         out: &mut Output<Node>,
     ) {
+        // The leader counts a report only if its durable state is from after the last plan, and
+        // counts only the keys that are durable.
         if before.index < state.map.planned || before.held != state.holdings.persisted.held {
             self.report_soon();
         }
@@ -394,7 +418,7 @@ impl Reports {
         self.report_status(state, out);
     }
 
-    /// Tells the node what has changed for it. A whole keyspace has no status.
+    /// Gives the node the status of the shards, if it has changed. A whole keyspace has no status.
     pub fn report_status<K: Kv>(&mut self, state: &State<K>, out: &mut Output<Node>) {
         let map = &state.map;
         let config = &state.config.sharding;
@@ -411,6 +435,7 @@ impl Reports {
             lacks_majority.then_some((span, (in_touch as u8, replicas as u8)))
         });
         let PersistedKeys { index: persisted, held: persisted_held } = state.holdings.persisted.clone();
+        // This stands for the member's own report, of which only the durable state is needed here.
         let own = Report { persisted, persisted_held, ..Report::default() };
         let trusts_absent = state.has(ShardFlaw::AbsentReplicasCount);
         let status = ShardStatus {
@@ -446,6 +471,7 @@ impl Reports {
             };
             let progress =
                 self.peers.get(&member).filter(|peer| !peer.is_busy).map_or(0, |peer| peer.trail.progress());
+            // A member without a report has no limit, and that includes this one.
             let limit = match self.of(member) {
                 Some(report) if !state.has(ShardFlaw::WritersOutrunReplicas) => {
                     Index(report.applied.0.saturating_add(progress).saturating_add(floor))
@@ -465,8 +491,8 @@ impl Reports {
         reports.chain([(state.config.me, own)]).filter(|(id, _)| !state.cluster.is_corrupt(*id)).collect()
     }
 
-    /// The plan that frees the log from replicas that are away. Otherwise it would reach its bound,
-    /// and the changes of all shards would be refused.
+    /// The plan that replaces the absent replicas for which the log is kept, if one is possible.
+    /// Otherwise the log would reach its bound, and the changes of all shards would be refused.
     fn repair<K: Kv>(&self, state: &State<K>) -> Option<Plan> {
         // Without a majority, the plan would be committed only by the return of members that it
         // drops.
@@ -481,7 +507,8 @@ impl Reports {
     }
 }
 
-/// A peer's last report may be one interval old.
+/// The age of the entry that a peer must have applied in order not to be behind. It is the allowed
+/// lag plus one interval, because the peer's last report may be that old.
 fn own_trail_length<K: Kv>(state: &State<K>) -> Duration {
     state.config.sharding.lag_max + state.config.sharding.report_every
 }

@@ -43,18 +43,19 @@ use crate::shard_map::{
 };
 use crate::{Level, ListedMember, MemberList};
 
-/// The entries that a step of clearing visits.
+/// The most entries that one step of a clearing or of a sweep visits.
 const CLEAR_ENTRIES_MAX: usize = 16_384;
 
-/// Receives the copy.
+/// Receives the copy of another cluster's store, chunk by chunk.
 pub struct Restoring<K: Kv> {
     store: Store<K>,
-    /// `None` once a shared state is installed.
+    /// Takes the chunks. It is `None` once the shared state of a divided keyspace is installed.
     installer: Option<Installer<K::Staging>>,
-    /// The pages that follow a shared state.
+    /// The progress of the pages that follow a shared state; `None` until one is installed.
     pages: Option<PageOrder>,
     /// The keys that are taken from the pages.
     kept: SpanSet,
+    /// Always true, except with the known bug of [`Restoring::keep_logins`].
     ends_logins: bool,
 }
 
@@ -78,8 +79,9 @@ impl<K: Kv> Restoring<K> {
         Ok(Restoring { store, installer, pages: None, kept: SpanSet::all(), ends_logins: true })
     }
 
-    /// Skips the other keys in the pages of a divided keyspace, so that they never need room. Call
-    /// it before the first chunk, and later [`Founding::divide`] with the same arguments.
+    /// Takes only the keys that `member` holds in `division` from the pages of a divided keyspace,
+    /// so that the others never need room. Call it before the first chunk, and later
+    /// [`Founding::divide`] with the same arguments.
     pub fn keep_part(&mut self, division: &Division, member: NodeId) {
         self.kept = division.keys_of(member);
     }
@@ -117,7 +119,8 @@ impl<K: Kv> Restoring<K> {
 
         // The shared state of a divided keyspace is complete, and its pages follow.
         let revision = self.store.install_shared(installer, is_local)?;
-        // After the sweep, compacted versions are written once and not into the log of changes too.
+        // The sweep is finished first. Then the pages' compacted versions are written once, and not
+        // into the log of changes too.
         while self.store.compact_step(1)? == Sweep::Unfinished {}
         self.pages = Some(PageOrder::new(self.store.compacted(), revision));
         Ok(false)
@@ -176,12 +179,15 @@ impl<K: Kv> Restoring<K> {
 pub struct Founding<K: Kv> {
     store: Store<K>,
     auth: AuthState,
+    /// The index and the term of the entry after which the new cluster's log begins.
     index: Index,
     term: Term,
     ends_logins: bool,
+    /// The first list of members, if [`Founding::list_members`] has given one.
     members: Option<BTreeMap<NodeId, ListedMember>>,
     /// The keys that the store has.
     held: SpanSet,
+    /// The shards of the new cluster; `None` for a whole keyspace.
     division: Option<Division>,
 }
 
@@ -191,6 +197,7 @@ impl<K: Kv> Founding<K> {
     /// # Errors
     /// When the engine fails.
     pub fn permits(&self, caller: &Caller, operation: &Operation) -> Result<bool, StoreError> {
+        // The check takes a closure that cannot fail, so an error of the store is kept aside.
         let failure = Cell::new(None);
         let lease_keys = |id| {
             self.store.lease_keys(id).unwrap_or_else(|error| {
@@ -205,8 +212,8 @@ impl<K: Kv> Founding<K> {
         }
     }
 
-    /// Applies an operation from the log of the original. It changes nothing if the store refuses
-    /// it as any database with this API would.
+    /// Applies an operation from the log of the original database. If the store refuses it, as any
+    /// database with this API would, that is no error and changes nothing.
     ///
     /// # Errors
     /// When the engine fails, or the operation exceeds a limit of this store.
@@ -289,6 +296,8 @@ impl<K: Kv> Founding<K> {
         self.complete(configuration).map(|(restored, _)| restored)
     }
 
+    /// Replaces the metadata of the former cluster by that of the new one, and makes the store
+    /// durable.
     fn complete(self, configuration: raft::Configuration) -> Result<(Restored, Store<K>), StoreError> {
         let Founding { mut store, mut auth, index, term, ends_logins, members, held, division } = self;
         assert!(division.is_some() || held.covers(&Span::ALL), "expected all keys, found only {held:?}");

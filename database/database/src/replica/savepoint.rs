@@ -1,13 +1,13 @@
 //! Takes back an entry that has met damage, so that it can be applied again after the repair.
 //!
 //! The store takes back its own operation. This module takes back the rest. A copy of the whole
-//! state would be too dear for each put, so a [`Savepoint`] has only what an entry changes before
+//! state would cost too much for each put, so a [`Savepoint`] has only what an entry changes before
 //! its last step that can fail.
 //!
 //! [`Savepoint::roll_back`] names every field of the base, the state and the batch, and has no
 //! `..`. So a new field does not compile until somebody has decided there what a failed entry does
-//! to it. The work in a divided keyspace needs no part in this: before the store's operation it
-//! only ends the reads for a decision that the entry has.
+//! to it. `Sharding` needs nothing taken back: before the store's operation, it only ends the reads
+//! for a transaction's decision, which the entry has already.
 
 use synod_raft::{Index, SnapshotMeta, Term};
 use synod_storage::kv::Kv;
@@ -44,7 +44,7 @@ impl Savepoint {
     pub fn roll_back<K: Kv>(self, base: &mut Base<K>, batch: &mut Batch) {
         let Base {
             state,
-            // It counts each attempt, which only brings the next persist forward.
+            // The counters include each attempt, which only brings the next persist forward.
             persistence: _,
             // These change only when an operation has succeeded, or outside of entries.
             reports: _,
@@ -61,11 +61,11 @@ impl Savepoint {
         let State {
             // A change of the configuration cannot fail.
             point: SnapshotMeta { index, term, configuration: _ },
-            // An entry that can fail changes only its level.
+            // An entry that can fail changes only the format level in it.
             cluster,
-            // It has taken back its own operation.
+            // The store has taken back its own operation.
             store,
-            // It may keep the entry's keys, since it only says where keys can be.
+            // The spans may keep the entry's keys, since they only say where keys can be.
             lease_spans: _,
             // These change only after the last step that can fail.
             sessions: _,
@@ -112,8 +112,9 @@ impl Savepoint {
         } = batch;
         let Applied {
             sequences,
-            // A mirrored operation first creates the leases that it names. The store keeps them,
-            // and the next attempt does not create them again, so the node has to hear of them now.
+            // An operation that a move repeats from another cluster first creates the leases that
+            // it names. The store keeps them, and the next attempt does not create them again, so
+            // the node has to hear of them now.
             leases: _,
             checkpoints: _,
             // A login cannot meet damage.

@@ -18,11 +18,14 @@ use crate::times;
 #[doc(hidden)]
 pub struct Repetition<'f, K: Kv> {
     founding: &'f mut Founding<K>,
-    /// The index of the view whose leases and users the store has.
+    /// The last entry of the view whose leases and users the store has. That is the snapshot at
+    /// first, and then the view from which a frame was made.
     index: u64,
-    /// Leases that no frame has, with a revision at which they have ended.
+    /// Leases that keys name but that their frame lacks, so that their time to live is a guess.
+    /// Each has a revision by which it has ended, and is removed once the store gets there.
     guessed: BTreeMap<LeaseId, Revision>,
-    /// Otherwise the history is compacted before the changes of each frame are added.
+    /// Whether the history is kept. Otherwise it is compacted before the changes of each frame are
+    /// added.
     keeps_history: bool,
 }
 
@@ -40,8 +43,10 @@ impl<'f, K: Kv> Repetition<'f, K> {
         Ok(Repetition { index: founding.index.0, founding, guessed: BTreeMap::new(), keeps_history: true })
     }
 
-    /// Announces that all history up to about `until` will be compacted. A change then only has to
-    /// replace its key. But the snapshot's history must be swept first, so a few changes gain nothing.
+    /// Announces that all history up to about `until` will be compacted. If it is compacted on the
+    /// way, a change only has to replace its key. But the snapshot's history must be swept first,
+    /// so that is done only if the revisions to add are at least half as many as those of that
+    /// history.
     pub fn expect_compaction(&mut self, until: Revision) {
         let revision = self.founding.store.revision();
         let compacted = self.founding.store.compacted();
@@ -162,7 +167,8 @@ impl<'f, K: Kv> Repetition<'f, K> {
     }
 }
 
-/// A cluster that follows another one does not know the time of a new lease at once.
+/// A lease's time to live, or a guess if it is unknown. A cluster that follows another one does not
+/// know the time of a new lease at once.
 fn usable(ttl: &i64) -> i64 {
     if *ttl == UNKNOWN_TTL { GUESSED_TTL } else { *ttl }
 }
