@@ -29,13 +29,15 @@ pub struct Abandonment {
     pub after: Index,
     /// The shard's place in that map.
     pub rank: u32,
-    /// The members that hold the empty shard.
+    /// The members that shall hold the shard, which is empty then.
     pub replicas: BTreeSet<NodeId>,
 }
 
 record!(Abandonment { after, rank, replicas });
 
 impl ShardMap {
+    /// Applies the order of the entry at `index`. The new replicas have nothing to copy, so they
+    /// are replicas at once.
     pub(super) fn abandon(
         &mut self,
         index: Index,

@@ -1,8 +1,9 @@
 //! The comparison of replicas in a divided keyspace, shard by shard.
 //!
 //! It has the shards and their replicas as of the entry that requested it, so later splits and
-//! moves do not affect it. Each member reports the sums of those of these shards that it holds when
-//! it gets to hash them. A member that differs from most replicas of some shard gets the alarm.
+//! moves do not affect it. Each member reports a hash, called a *sum*, for each of these shards
+//! that it still holds when it gets to hash them. A member that differs from most replicas of some
+//! shard gets the alarm CORRUPT.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,7 @@ pub(crate) const META_COMPARISON: &[u8] = b"shard comparison";
 /// The shards of a [`Comparison`](crate::Comparison), with the sums that are known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardComparison {
+    /// The entry that has requested the comparison.
     at: Index,
     shards: Vec<ComparedShard>,
 }
@@ -63,7 +65,9 @@ impl ShardComparison {
         (0..).zip(self.shards.iter().map(|shard| &shard.span))
     }
 
-    /// Records a member's sums by rank, and returns the members that differ in these shards.
+    /// Records a member's sums by rank, and returns the members that differ in these shards. The id
+    /// 0 among them stands for a shard whose replicas have all answered, without a majority for any
+    /// sum.
     pub(crate) fn add(&mut self, member: NodeId, sums: &[(u32, u64)]) -> BTreeSet<NodeId> {
         let mut wrong = BTreeSet::new();
         for (rank, sum) in sums {

@@ -24,7 +24,7 @@ pub struct KeySample {
     keys: Vec<Bytes>,
     /// The bytes of all changes that were added.
     bytes: u64,
-    /// The distance between two keys is this power of two.
+    /// A key is taken every `1 << distance_log` bytes.
     distance_log: u32,
 }
 
@@ -34,6 +34,8 @@ impl KeySample {
         let key = &change.kv.key;
         let start = self.bytes;
         self.bytes += (key.len() + change.kv.value.len()) as u64;
+        // A large change covers several sampled offsets. Its key is then taken several times, but
+        // copied only once.
         let mut copy = None;
         while (start..self.bytes).contains(&self.next_offset()) {
             let beginning = || Bytes::copy_from_slice(&key[..key.len().min(SAMPLE_KEY_BYTES_MAX)]);
@@ -70,6 +72,8 @@ impl Division {
         let pieces = placement::pieces(&[sample.bytes], members.len(), count)[0];
         let mut keys = sample.keys.clone();
         keys.sort_unstable();
+        // The sample is thinned out to about as many keys as `cut` needs. The lowest key divides
+        // nothing.
         let step = (keys.len() / (pieces * SAMPLES_PER_PIECE)).max(1);
         let keys: Vec<Bytes> = keys.into_iter().step_by(step).skip(1).collect();
         let cuts = placement::cut(&Bytes::new(), sample.bytes, &keys, pieces);

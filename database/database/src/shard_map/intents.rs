@@ -23,17 +23,18 @@ pub const AWAY_SECONDS_MAX: u64 = 7 * 24 * 3_600;
 pub struct Intents {
     /// The members that give up their shards, and get no others.
     pub leaving: BTreeSet<NodeId>,
-    /// The members that are not replaced, each with the seconds that are left. The leader counts
-    /// these down in the log, so they depend on no wall clock.
+    /// The members whose absence is announced, so that they are not replaced, each with the seconds
+    /// that are left. The leader counts these down in the log, so they depend on no wall clock.
     pub away: BTreeMap<NodeId, u64>,
     /// The first keys of the shards that are not merged with the ones before them.
     pub boundaries: BTreeSet<Bytes>,
     /// The first keys of the shards that stay as and where they are, except for a repair.
     pub pinned: BTreeSet<Bytes>,
-    /// The entry from which earlier versions count the seconds of `away`.
+    /// The entry at which seconds of `away` were last set. A leader of an earlier version counts
+    /// the time from it (`ShardChange::Elapse`).
     pub(crate) counted: Index,
-    /// The entry that has set each absence last. It is not stored, and only tells the planner of a
-    /// renewal for the same time.
+    /// The entry that has set each absence last. It is not stored, and only lets the planner notice
+    /// that an absence was renewed with the same number of seconds.
     pub(crate) announced: BTreeMap<NodeId, Index>,
 }
 
@@ -90,8 +91,9 @@ impl Intents {
         self.pinned.iter().map(|start| map.span(map.rank(start))).collect()
     }
 
-    /// Pins the parts into which a change of the map has split the shards of `pinned`, unless it
-    /// has moved them.
+    /// Pins the parts into which a change of the map has split pinned shards, except those that go
+    /// to other members than the first part. `pinned` has the keys of the pinned shards before that
+    /// change.
     pub(crate) fn follow_splits(&mut self, pinned: &[Span], map: &ShardMap) {
         for span in pinned {
             if let [first, others @ ..] = &map.shards[map.ranks(span)]

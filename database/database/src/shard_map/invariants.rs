@@ -31,6 +31,7 @@ impl ShardMap {
                 && now.truncation >= before.truncation,
             "expected a map that is not behind {before:?}, found {now:?}"
         );
+        // An undivided keyspace passes, because `None` is below any index.
         assert!(
             now.divided <= Some(now.planned) && now.planned <= now.version,
             "expected a division up to the last plan, and that up to the version, found {now:?}"

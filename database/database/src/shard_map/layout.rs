@@ -4,6 +4,10 @@
 //! The measure has one figure for each [`Aim`], and an earlier aim outweighs all later ones. A
 //! replica moves only if that lowers the measure, so the moves end. The search is greedy, and its
 //! result depends on the arguments alone.
+//!
+//! A shard is named by its *rank*, its place in the map, and a member by its place in
+//! `Layout::shares`. A move takes a replica from a *giver* to a *taker*. The planner calls
+//! `improved`. A command calls `spread`, which sets `precision`, so that field tells the two apart.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,18 +19,21 @@ use crate::ShardFlaw;
 
 /// A member without a quota counts as one with at least this quota, in bytes.
 pub(super) const QUOTA_ASSUMED: u64 = 8 << 30;
-/// A *fill* is a share of a member's quota, of which these are one percent and all.
+/// A *fill* is a share of a member's quota as a fixed-point number. This is one percent of it.
 const PERCENT: i128 = 1 << 36;
 const FULL: i128 = 100 * PERCENT;
 /// No member gets a copy that fills it beyond this.
 pub const FILL_PERCENT_MAX: i128 = 90;
 const FILL_MAX: i128 = FILL_PERCENT_MAX * PERCENT;
-/// A member is *tight* above this fill, if it also has less than this part of the mean free room.
+/// A member is *tight* above this fill, if its free share is also below `FREE_PERCENT_MIN` percent
+/// of the mean free share. Above `FILL_MAX` it is always tight.
 const TIGHT: i128 = 70 * PERCENT;
 const FREE_PERCENT_MIN: i128 = 60;
-/// A preference leaves a member so far from being tight, or a little growth would undo the move.
+/// A move that is only a preference (for zones, load or a merge) must leave its taker this far from
+/// being tight, or a little growth would undo the move.
 const MARGIN: i128 = 3 * PERCENT;
-/// While a zone is out, a member gives up spare copies above this fill.
+/// While a zone is out, a member gives up *spare* copies above this fill. Those are copies that a
+/// shard does not need for its majority, and that share their zone with another copy.
 const SHED: i128 = 80 * PERCENT;
 /// Members whose fills differ by less are even. A shard gives up a zone only for twice this gap.
 const GAP_MIN: i128 = 6 * PERCENT;
@@ -37,7 +44,7 @@ const LOG_WORK_DIVISOR: i128 = 15;
 const PEAK_BYTES_MIN: u64 = 64 << 10;
 /// A larger shard counts as this large, so that no square overflows.
 const BYTES_MAX: u64 = 1 << 44;
-/// The search for room takes long, so a pass gives up after failing for so many shards.
+/// `make_way_for` takes long, so a pass stops calling it after it has failed for so many shards.
 const FAILED_SEARCHES_MAX: usize = 8;
 
 /// The places in [`Sizes`] of the present bytes, and of those before the next compaction.
@@ -71,7 +78,7 @@ impl Aim {
     }
 }
 
-/// When a member takes further shards.
+/// When a member takes further shards, from the most to the least willing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Takes {
     #[default]
@@ -163,13 +170,15 @@ pub struct Layout {
     /// The moves so far, the oldest first.
     pub(super) moves: Vec<Move>,
     pub(super) flaw: Option<ShardFlaw>,
-    /// Whether a zone has no member that takes shards now. See [`Layout::is_spare_in_vain`].
+    /// Whether a zone is *out*: it has no member that takes shards now. See
+    /// [`Layout::is_spare_in_vain`].
     pub(super) is_zone_out: bool,
     sizes: Vec<Sizes>,
     copies: usize,
     /// The gap between two fills that is worth a copy.
     tolerance: i128,
-    /// The size of the largest shard, if an operator wants the members as even as that allows.
+    /// For a command, the peak size of the largest shard: an operator wants the members as even as
+    /// that allows. `None` for the planner.
     precision: Option<i128>,
 }
 
@@ -243,8 +252,9 @@ impl Layout {
         layout
     }
 
-    /// The targets of a command, for the aims up to `last`. A shard has too few members if there is
-    /// no room for more. A `leader` gets less, but nothing moves only because it has changed.
+    /// The targets of all shards for a command, for the aims up to `last`. A shard has too few
+    /// members if there is no room for more. The `leader` gets fewer bytes, but nothing moves only
+    /// because the leader has changed.
     pub fn spread(mut self, leader: Option<NodeId>, last: Aim) -> Vec<BTreeSet<NodeId>> {
         self.precision = self.sizes.iter().map(|sizes| sizes[PEAK]).max();
         // A shard with too many copies is placed anew.
@@ -259,11 +269,12 @@ impl Layout {
         best.ranks().map(|rank| best.target(rank)).collect()
     }
 
-    /// The improved layout, which spares the leader if there is room for that.
+    /// The improved layout, in which the leader gets fewer bytes if there is room for that.
     fn best_under(&self, leader: Option<NodeId>, last: Aim) -> Layout {
         let under = |leader, moves_max| self.clone().sparing(leader).improved(last, moves_max);
 
-        // Nothing moves if nothing would under some former leader, or without one.
+        // The layout stays if it needs no move with some holder of shards as the leader, or with
+        // none.
         let mut former_leaders = Vec::new();
         if leader.is_some() {
             let holders = self.shares.iter().filter(|share| !share.ranks.is_empty());
@@ -316,7 +327,9 @@ impl Layout {
         }
     }
 
-    /// A zone is given up only for bytes that are there, and the last but one as a last resort.
+    /// The next move for room or balance. It tries moves that cost no zone, then those that leave
+    /// two zones, and last those that leave one. Only the present bytes (`Room`) justify the loss
+    /// of a zone, and a peak does not.
     fn next_move_by_size(&self, last: Aim) -> Option<Move> {
         self.move_by_size(last, 0)
             .or_else(|| self.move_by_size(Room, self.copies as i128 - 2))
@@ -362,14 +375,17 @@ impl Layout {
             }
         }
 
-        // A command needs all copies, so their order is free.
+        // The planner serves the shards with the fewest copies first. A command needs all copies
+        // anyway.
         if self.precision.is_none() {
             wanted.sort_by_key(|copy| copy.found);
         }
         wanted
     }
 
-    /// Makes a move if other shards can leave its receiver. Those with room may have this shard.
+    /// Moves other shards away from the taker until `wanted` fits, and then makes that move. This
+    /// helps if the members with room have the wanted shard already. If it fails, it takes all back
+    /// and returns false.
     fn make_way_for(&mut self, wanted: Move, aim: Aim) -> bool {
         let taker = &self.shares[wanted.to];
         if taker.member.is_leaving {
@@ -404,6 +420,7 @@ impl Layout {
         for &(from, giver) in givers {
             for &(to, taker) in &members {
                 let gap = self.gap(giver, taker, Room).max(self.gap(giver, taker, RoomAtPeak));
+                // Only the planner skips members that are even, and not with a planted bug.
                 let is_uneven = gap > GAP_MIN || self.precision.is_some() || self.flaw.is_some();
                 if !is_uneven {
                     continue;
@@ -420,12 +437,13 @@ impl Layout {
         None
     }
 
-    /// The measure: the change that a move makes to the figure of each aim after the first two.
+    /// The measure: the change that a move makes to the figure of each aim after the first two. A
+    /// negative change is an improvement.
     fn effect(&self, the_move: Move) -> [(Aim, i128); 4] {
         let change = |aim: Aim, at: usize, is_taker| {
             let share = &self.shares[at];
             let bound = if aim == Balance { 0 } else { share.bound[aim.when()] };
-            // A sum of such squares is least when the fills are equal.
+            // A sum of such squares is least when the fills are equal. The shift keeps precision.
             let square = |bytes: i128| ((bytes - bound).max(0).pow(2) << 12) / share.quota;
             let bytes = self.level(share, aim, is_taker);
             let size = self.sizes[the_move.rank][aim.when()];
@@ -438,8 +456,8 @@ impl Layout {
         })
     }
 
-    /// The move to a most reliable member that lowers the measure most, and copies least. It leaves
-    /// all copies in one zone only if there is no other.
+    /// Among the moves to the most willing takers, the one that lowers the measure most, and copies
+    /// least. It leaves all copies in one zone only if there is no other.
     fn best(&self, moves: impl Iterator<Item = Move>) -> Option<Move> {
         // In this key, an earlier part outweighs all later ones.
         moves.min_by_key(|&Move { rank, from, to }| {
@@ -448,6 +466,7 @@ impl Layout {
             let [effect_on_needs @ .., effect_on_balance] = self.effect(Move { rank, from, to });
 
             let held = |at| i8::from(self.holds(at, rank));
+            // -1 if the move saves a copy over the network, and 1 if it costs a further one.
             let further_copies = from.map_or(0, held) - held(to);
 
             let changes = self.shared_changes(rank);
@@ -479,12 +498,15 @@ impl Layout {
         let gap = self.gap(giver, taker, aim);
         // The gap shrinks by this much, and may then open on the other side.
         let shrinks = giver.fill(size) + taker.fill(size);
+        // The taker stays below the giver's former fill, and at most half of the gap opens again.
         let narrows = taker.fill(size) < gap && shrinks <= gap + gap / 2;
         let is_cheap = taker.is_receiving || taker.ranks.is_empty() || self.holds(the_move.to, the_move.rank);
         let is_enough = match (aim, self.precision) {
             (Zones, _) => self.leaves_margin(the_move),
+            // The planner does not copy a shard that would hardly change the gap.
             (Balance, None) => narrows && gap > self.tolerance && shrinks >= gap / 256,
             (Balance, Some(largest)) => is_cheap || gap > self.tolerance.min(taker.fill(largest) + 1),
+            // A move for room needs twice the gap if it costs a zone.
             _ => narrows && gap > GAP_MIN * (1 + self.crowding(the_move).clamp(0, 1)),
         };
 
@@ -501,6 +523,7 @@ impl Layout {
         effect_on_room <= 0
     }
 
+    /// Whether nothing forbids a move for an aim, whatever it does to the measure.
     fn may_make(&self, the_move: Move, aim: Aim) -> bool {
         let is_down = the_move.from.is_some_and(|at| self.shares[at].member.takes == Takes::Never);
         !self.is_stuck(the_move.rank)
@@ -520,6 +543,8 @@ impl Layout {
         self.pieces[rank].is_pinned && aim >= Room && !from.is_some_and(|at| self.shares[at].is_nearly_full())
     }
 
+    /// Whether the taker accepts the shard for this aim, and the copy is of use. Room is not
+    /// checked.
     pub(super) fn is_welcome(&self, the_move: Move, aim: Aim) -> bool {
         self.is_taken(the_move, aim) && !self.is_spare_in_vain(the_move)
     }
@@ -528,6 +553,7 @@ impl Layout {
     pub(super) fn is_taken(&self, the_move: Move, aim: Aim) -> bool {
         let piece = &self.pieces[the_move.rank];
         let found = self.targets[the_move.rank].len();
+        // The least willing kind of member that has to take the shard.
         let last_resort = match aim {
             Copies if piece.lacks_majority && found <= self.copies / 2 => Takes::ForMajority,
             Copies if piece.has_one_copy && found <= 1 => Takes::ForMajority,
@@ -553,7 +579,7 @@ impl Layout {
         self.is_zone_out && self.targets[rank].len() > self.copies / 2 && !self.pieces[rank].lacks_majority
     }
 
-    /// Takes such copies away from the members that have filled up since, in the shards that
+    /// Takes spare copies away from the members that have filled up since, in the shards that
     /// `may_shed` accepts. Returns these members.
     pub(super) fn shed(&mut self, may_shed: impl Fn(usize) -> bool) -> BTreeSet<NodeId> {
         let mut givers = BTreeSet::new();
@@ -574,7 +600,8 @@ impl Layout {
         givers
     }
 
-    /// A replica needs no further room, unless it has just made way for another.
+    /// Whether the taker has room for the shard. One that is a replica already needs none, unless
+    /// an earlier move has taken this shard from it to make room for another.
     fn has_room(&self, Move { rank, to, .. }: Move) -> bool {
         let taker = &self.shares[to];
         let fits =
@@ -583,6 +610,7 @@ impl Layout {
         fits || (self.holds(to, rank) && !has_made_way())
     }
 
+    /// Whether the taker stays [`MARGIN`] below being tight, even at the peak.
     fn leaves_margin(&self, Move { rank, to, .. }: Move) -> bool {
         let taker = &self.shares[to];
         let bytes = taker.bytes[PEAK] + self.sizes[rank][PEAK];
@@ -658,7 +686,7 @@ impl Layout {
         moves.filter(|it| self.crowding(*it) < 0 && !self.shares[it.to].member.is_leaving)
     }
 
-    /// The most important aim that a shard misses now, with the moves for it. The balance is none.
+    /// The most important aim that a shard misses now, with the moves for it. Balance is no need.
     pub(super) fn need(&self, rank: usize) -> Option<Need> {
         let target = &self.targets[rank];
         let find = |is: fn(&Share) -> bool| target.iter().copied().find(|at| is(&self.shares[*at]));
@@ -691,22 +719,26 @@ impl Layout {
         others.filter(|at| self.shares[**at].member.zone == *zone).count() as i128
     }
 
+    /// Whether a member is a replica of a shard already, so that it would not have to copy it.
     fn holds(&self, member: usize, rank: usize) -> bool {
         self.pieces[rank].replicas.contains(&self.shares[member].id)
     }
 
-    /// A command shares the changes out. The planner waits until a load has lasted.
+    /// The changes of a shard that count for its place. A command spreads them over the members.
+    /// For the planner they are 0, because it moves shards by load only when a load has lasted.
     fn shared_changes(&self, rank: usize) -> i128 {
         if self.precision.is_some() { self.pieces[rank].changes.into() } else { 0 }
     }
 
-    /// The bytes of a member for an aim. The planner counts the log only against a receiver, so
-    /// that it neither fills the leader nor empties each new one.
+    /// The bytes of a member for an aim. For the balance they include the leader's work for the
+    /// log. The planner counts that only against a taker, so that it neither fills the leader nor
+    /// empties each new leader.
     fn level(&self, share: &Share, aim: Aim, is_taker: bool) -> i128 {
         let with_log = aim == Balance && (is_taker || self.precision.is_some());
         share.bytes[aim.when()] + if with_log { share.log_work } else { 0 }
     }
 
+    /// By how much the giver's fill is above the taker's.
     fn gap(&self, giver: &Share, taker: &Share, aim: Aim) -> i128 {
         giver.fill(self.level(giver, aim, false)) - taker.fill(self.level(taker, aim, true))
     }

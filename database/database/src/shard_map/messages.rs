@@ -32,7 +32,7 @@ pub(crate) type CallName = (u64, u64);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ShardMessage {
-    /// To be answered once the receiver has applied the entry at `index`.
+    /// A request that is to be answered once the receiver has applied the entry at `index`.
     Request {
         call: CallName,
         index: Index,
@@ -45,10 +45,11 @@ pub(crate) enum ShardMessage {
         response: Response,
     },
     Report(Report),
-    /// Keep the history from this revision on for a while: a snapshot is being taken.
+    /// Asks the receiver to keep the history from this revision on for a while, because a snapshot
+    /// is being taken.
     Pin(Revision),
     Load(LoadReport),
-    /// From a node whose replica is too busy with a long job to send its report.
+    /// A sign of life from a node whose replica is too busy with a long job to send its report.
     Busy,
 }
 
@@ -57,8 +58,9 @@ pub(crate) enum ShardMessage {
 pub(crate) struct LoadReport {
     /// As [`Report::number`].
     pub number: (u64, u64),
-    /// The plan to which the ranks refer.
+    /// The entry of the plan to which the ranks refer.
     pub planned: Index,
+    /// Empty for none.
     pub zone: String,
     /// 0 for none.
     pub quota_bytes: u64,
@@ -73,14 +75,15 @@ pub(crate) struct LoadReport {
     pub fitness: Fitness,
 }
 
-/// The last part of a [`LoadReport`]. Earlier programs neither send nor read it.
+/// The last part of a [`LoadReport`], with further facts for the planner. Earlier programs neither
+/// send nor read it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fitness {
     /// The most bytes that its disk allows its store, if that is below its quota.
     pub room_bytes: Option<u64>,
     pub is_disk_full: bool,
     pub is_damaged: bool,
-    /// The keys that divide the changes of its busy shards, by rank.
+    /// For its busy shards, by rank, the key at which a split would divide their changes.
     pub busy_cuts: BTreeMap<u32, Bytes>,
 }
 
@@ -99,8 +102,8 @@ pub(crate) enum Request {
     CopySize { span: Span },
     /// Answered by [`Response::Events`] or [`Response::Compacted`].
     Events(EventsRequest),
-    /// The first keys of a request's range, narrowed down by its filters, order and limit. Answered by
-    /// [`Response::Narrowed`] or [`Response::Compacted`].
+    /// The first keys of a request's range, narrowed down by its filters, order and limit. Answered
+    /// by [`Response::Narrowed`] or [`Response::Compacted`]. `counts` is as in [`PageRequest`].
     Narrowed { request: RangeRequest, counts: bool },
     /// As [`Request::Copy`], with only the keys of `parts`.
     CopyParts { span: Span, parts: SpanSet, cursor: CopyCursor, until: Revision },
@@ -137,10 +140,12 @@ pub(crate) enum Response {
     /// The receiver's history begins at this later revision.
     Compacted(Revision),
     Page(RangeResponse),
+    /// A part of an entry's encoded result, in answer to [`Request::Result`].
     Result {
         bytes: Bytes,
         is_last: bool,
     },
+    /// An encoded page of changes, in answer to [`Request::Copy`] or [`Request::CopyParts`].
     Copy(Bytes),
     /// The keys of a page that the answer may need, and the last key of the page if more follow.
     Narrowed {
@@ -214,7 +219,7 @@ record!(PageRequest { span, revision, limit, keys_only, backward, counts });
 record!(RangeResponse { kvs, more, count });
 record!(KeyValue { key, value, create_revision, mod_revision, version, lease });
 
-/// It is decoded with one allocation, because every member with a watch decodes every event.
+/// An event is decoded with one allocation, because every member with a watch decodes every event.
 impl Codec for Event {
     fn encode(&self, out: &mut impl BufMut) {
         self.kind.encode(out);
@@ -244,7 +249,7 @@ fn decode_sliced(bytes: &mut Bytes) -> Option<KeyValue> {
 }
 
 impl ShardMessage {
-    /// About its encoded size, in bytes, if it is a large one.
+    /// The approximate size of a response with keys or data, in bytes; 0 for other messages.
     pub fn bytes(&self) -> usize {
         if let ShardMessage::Response { response, .. } = self { response.bytes() } else { 0 }
     }
@@ -261,7 +266,8 @@ impl ShardMessages {
     }
 
     /// Whether they are only a few reports, and calls about single keys. These take little time to
-    /// handle, and may pass bulk. The pieces of a large response have to arrive in order.
+    /// handle, and may overtake bulk traffic. The pieces of a large response are never quick,
+    /// because they have to arrive in order.
     pub fn are_quick(&self) -> bool {
         let is_quick = |message| match message {
             ShardMessage::Request { request: Request::Page(page), .. } => {

@@ -3,7 +3,7 @@
 //! The map is replicated state, like the list of members. An operator's [`Plan`] sets the
 //! boundaries of the shards and the members that shall hold each. These members copy what they
 //! lack, and say so in their [`Report`]s. From the reports the leader computes a [`Settlement`],
-//! which adds replicas, removes replicas, or lets the log go.
+//! which adds replicas, removes replicas, or lets the members truncate their logs.
 //!
 //! The leader also makes plans of its own, as far as the [`AutoMode`] and the operators'
 //! [`Intents`] allow (`planner/`).
@@ -58,7 +58,7 @@ pub(crate) use spans::NO_KEYS;
 pub use spans::SpanSet;
 pub use synod_storage::mvcc::KEY_BYTES_MAX;
 
-/// The most shards.
+/// The largest number of shards.
 pub const SHARDS_MAX: usize = 4_096;
 /// The number of replicas of a shard, unless a plan says otherwise.
 pub const COPIES_DEFAULT: u32 = 3;
@@ -81,9 +81,10 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Whether a member copies the shard however full it is, because the deletions that make room
-    /// may depend on that. It is a replica that lacks changes, or the shard takes no changes until
-    /// it has a new replica.
+    /// Whether a member has to copy the shard however full it is, because the deletions that make
+    /// room may depend on that. This is so if the member is a replica, which has to catch up, or if
+    /// half of the replicas or more are out of touch. In the second case the shard takes no changes
+    /// until it has a new replica.
     pub fn needs_copy_at(&self, member: NodeId, is_in_touch: impl Fn(NodeId) -> bool) -> bool {
         let in_touch = self.replicas.iter().filter(|replica| is_in_touch(**replica)).count();
         self.replicas.contains(&member) || in_touch <= self.replicas.len() / 2
@@ -123,8 +124,8 @@ pub struct ShardMap {
     pub planned: Index,
     /// The entry that divided the keyspace, if there is one.
     pub divided: Option<Index>,
-    /// Most replicas of each shard have the entries up to this one in their stores. No member
-    /// removes later entries from its log.
+    /// The *truncation point*. Most replicas of each shard have the entries up to this one in their
+    /// stores. No member removes later entries from its log.
     pub truncation: Index,
     /// The number of replicas that a shard shall have.
     pub copies: u32,
@@ -149,8 +150,8 @@ pub enum ShardChange {
     /// An operator changes the [`Intents`], perhaps together with the map. The leader counts the
     /// announced absences down in the same way.
     Intend(Box<IntentChange>),
-    /// A leader of an earlier version takes the seconds since this entry off all announced
-    /// absences.
+    /// Takes these seconds, which have passed since this entry, off all announced absences. Only a
+    /// leader of an earlier version proposes it.
     Elapse(Index, u64),
 }
 
@@ -259,11 +260,13 @@ impl ShardMap {
         }
     }
 
-    /// The rank of the shard of an operation that names single keys of one shard, as most do.
+    /// The rank of an operation's shard, if it names only single keys and all are in one shard.
+    /// Most operations do.
     pub fn only_rank(&self, operation: &Operation) -> Option<usize> {
         let mut only = None;
         let is_within = operation.all_keys(&mut |key| {
             let rank = self.rank(key);
+            // The first key sets the rank, and all others must have it too.
             *only.get_or_insert(rank) == rank
         });
         if is_within { only } else { None }

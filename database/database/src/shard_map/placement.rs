@@ -80,9 +80,11 @@ pub(crate) fn shards_wanted(members: usize, copies: usize) -> usize {
 pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
     let total: u128 = sizes.iter().map(|bytes| u128::from(*bytes)).sum();
     let wanted = shards_wanted(members, copies);
+    // The number of further shards that the map can have.
     let mut room = SHARDS_MAX.saturating_sub(sizes.len());
     let mut pieces = Vec::with_capacity(sizes.len());
     for bytes in sizes {
+        // The shard is as large as `scaled / total` shards of the wanted size.
         let scaled = u128::from(*bytes) * wanted as u128;
         // Cuts are not exact. A shard that is a little too large must not be cut again each time.
         let is_large = 2 * scaled > 3 * total;
@@ -100,6 +102,8 @@ pub fn pieces(sizes: &[u64], members: usize, copies: usize) -> Vec<usize> {
 /// bytes may be among them several times. A cut is moved by up to a fifth of a piece if fewer
 /// prefixes that end in `/` are then torn apart.
 pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(Bytes, u64)> {
+    // Each of these keys begins an equal share of the bytes. Samples that are out of order are left
+    // out.
     let mut keys = vec![start];
     for sample in samples {
         if keys.last() <= Some(&sample) {
@@ -107,9 +111,11 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
         }
     }
     let pieces = pieces.clamp(1, keys.len());
+    // The number of samples by which a cut may be moved.
     let reach = keys.len() / pieces / 5;
     // A cut before the first sample could leave the first piece empty.
     let first = if keys.get(1) == keys.get(2) { 2 } else { 1 };
+    // The indexes in `keys` before which a cut is possible, because the key changes there.
     let places: Vec<usize> = (first..keys.len()).filter(|at| keys[at - 1] < keys[*at]).collect();
 
     let mut cuts = vec![Cut { key: start.clone(), at: 0, torn: 0 }];
@@ -140,10 +146,11 @@ pub fn cut(start: &Bytes, bytes: u64, samples: &[Bytes], pieces: usize) -> Vec<(
         .collect()
 }
 
-/// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as few
-/// prefixes that end in `/` as it can, such as the kinds of Kubernetes, and leaves at least an eighth
-/// on each side. If one key has too many of the bytes, the cut is just before that key, or else
-/// just after it, so that its neighbours can move to other members.
+/// The key at which to split a shard in two, from keys that divide its bytes evenly. It tears as
+/// few prefixes that end in `/` as it can, such as the kinds of Kubernetes, and leaves at least an
+/// eighth on each side. If one key has too many of the bytes, the cut is just before that key, or
+/// else just after it, so that its neighbours can move to other members. `None` if there are no
+/// samples, or the key of the cut would be too long.
 pub(crate) fn halve(start: &[u8], samples: &[Bytes]) -> Option<Bytes> {
     let margin = samples.len().div_ceil(8).max(1);
     let last = samples.len().checked_sub(margin)?;
@@ -154,6 +161,7 @@ pub(crate) fn halve(start: &[u8], samples: &[Bytes]) -> Option<Bytes> {
         return Some(best.key);
     }
 
+    // All samples between the margins are the same key.
     let large = &samples[middle];
     let beside = if large[..] > *start { large.clone() } else { successor(large) };
     (beside.len() <= KEY_BYTES_MAX).then_some(beside)
@@ -169,6 +177,7 @@ pub(crate) fn halve_changes(changed: &[Bytes]) -> Option<Bytes> {
     let mut sorted = changed.to_vec();
     sorted.sort();
     let cut = halve(b"", &sorted)?;
+    // Whether each side of the cut has at least a sixteenth of these keys.
     let is_divided = |keys: &[Bytes]| {
         let below = keys.iter().filter(|key| **key < cut).count();
         below.min(keys.len() - below) >= keys.len().div_ceil(16)
@@ -188,7 +197,9 @@ struct Cut {
 }
 
 impl Cut {
-    /// The cut at a short prefix of `key` that is above `before`.
+    /// The cut at a short prefix of `key` that is above `before`. The prefix ends at the first `/`
+    /// beyond their common bytes, or else at the first byte that differs. `before` must be below
+    /// `key`.
     fn between(before: &[u8], key: &Bytes, at: usize) -> Cut {
         let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
         let slash = key[common..].iter().position(|byte| *byte == b'/');

@@ -1,4 +1,4 @@
-//! An operator's plan: splits, merges and moves in one change of the map.
+//! A plan of an operator or of the planner: splits, merges and moves in one change of the map.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +34,8 @@ impl ShardMap {
         Plan { after: self.planned, copies: self.copies, zones: self.zones.clone(), shards }
     }
 
+    /// Applies the plan of the entry at `index`. It sets boundaries and targets. Each new shard
+    /// inherits the replicas of the former shards that had its keys.
     pub(super) fn plan(
         &mut self,
         index: Index,
@@ -47,7 +49,7 @@ impl ShardMap {
 
         let leaves_out = |target: &BTreeSet<NodeId>| !target.is_empty() && target != members;
         let is_divided = self.is_divided() || plan.shards.iter().any(|(_, target)| leaves_out(target));
-        // The shards of a whole keyspace name no members.
+        // The members that a shard names for `set`. The shards of a whole keyspace name none.
         let named = |set: &BTreeSet<NodeId>, means_all: bool| {
             if !is_divided {
                 BTreeSet::new()
@@ -65,13 +67,16 @@ impl ShardMap {
             let former = &self.shards[self.ranks(&span)];
             let mut complete = former[0].complete.clone();
             complete.retain(|member| former.iter().all(|shard| shard.complete.contains(member)));
-            // A member that lacks a part of a merged shard stops applying all of it.
+            // A member that lacks a part of a merged shard stops applying all of it. So the parts
+            // must have the same replicas. And if some part has complete replicas, one replica must
+            // be complete in all parts.
             let differs = |shard: &Shard| {
                 shard.replicas != former[0].replicas || shard.complete.is_empty() != complete.is_empty()
             };
             if former.iter().any(differs) {
                 return Err(ShardError::DifferentReplicas);
             }
+            // If this plan divides the keyspace, all members have held the shard so far.
             let replicas = named(&former[0].replicas, !self.is_divided());
             let target = named(target, target.is_empty());
             shards.push(Shard { start: span.start, replicas, target, complete });

@@ -12,7 +12,8 @@ use super::layout::{Aim, Layout, Member, Piece, Takes, lacks_a_zone};
 /// A member as a command sees it.
 #[derive(Clone, Debug, Default)]
 pub struct Candidate {
-    /// Its zone and its room, and whether it shall be leaving. The rest decides what it takes.
+    /// Its zone and its room, and whether it shall be leaving. Its `takes` is ignored, and follows
+    /// from the other fields here.
     pub member: Member,
     pub is_learner: bool,
     pub is_down: bool,
@@ -68,8 +69,8 @@ impl Rebalance {
         holders
     }
 
-    /// Checks that no shard gets fewer copies than it shall have, or than the cluster will have
-    /// members once the `removed` one is gone.
+    /// Checks that enough members can hold shards: as many as there are copies, or else all that
+    /// are no learners, apart from the `removed` one.
     ///
     /// # Errors
     /// [`Refusal::TooFewMembers`].
@@ -97,6 +98,7 @@ impl Rebalance {
         };
 
         let mut targets = spread(pieces.clone(), is_zone_out);
+        // The second pass starts from the result of the first, and may move pinned shards too.
         if self.may_unpin && pieces.iter().any(|piece| piece.is_pinned) {
             for (piece, target) in pieces.iter_mut().zip(targets) {
                 piece.target = target;
@@ -107,6 +109,7 @@ impl Rebalance {
 
         let is_short = |target: &BTreeSet<NodeId>| target.len() < holders.len().min(self.copies);
         let Some(rank) = targets.iter().position(is_short) else { return Ok(targets) };
+        // Some shard lacks a copy. The rest only finds out which reason to name.
         let is_missed = |id: &&NodeId| self.candidates[*id].is_away && !targets[rank].contains(*id);
         if let Some(away) = holders.keys().find(is_missed) {
             Err(Refusal::Away(*away))

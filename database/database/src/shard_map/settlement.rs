@@ -28,11 +28,11 @@ pub struct Report {
     pub applied: Index,
     /// The revision after that entry.
     pub revision: Revision,
-    /// The keys that it holds at that entry.
+    /// The keys that it holds at the entry `applied`.
     pub held: SpanSet,
     /// The last entry that is durable in its store.
     pub persisted: Index,
-    /// The keys that it holds at that entry.
+    /// The keys that it holds at the entry `persisted`.
     pub persisted_held: SpanSet,
     /// The shards that it is copying now.
     pub copying: Vec<CopyProgress>,
@@ -78,7 +78,7 @@ struct ReportedShard<'a> {
     shard: &'a Shard,
     /// The replicas that it has after the settlement.
     replicas: BTreeSet<NodeId>,
-    /// Only the reports that still count are in it.
+    /// The members that have the shard on disk, according to the reports that still count.
     persisted: Persisted,
 }
 
@@ -110,7 +110,10 @@ impl ShardMap {
         damaged: &BTreeSet<NodeId>,
         flaw: Option<ShardFlaw>,
     ) -> Option<Settlement> {
+        // A report counts for a shard if the member has it on disk up to this entry. One that lacks
+        // the shard has `None`, which is below any index.
         let least = Some(self.planned.max(self.truncation));
+        // This becomes the last entry that a majority of the replicas of every shard has on disk.
         let mut truncation = Index(u64::MAX);
         let mut reported = Vec::with_capacity(self.shards.len());
         for (span, shard) in self.iter() {
@@ -130,21 +133,24 @@ impl ShardMap {
             reported.push(ReportedShard { span, shard, replicas, persisted });
         }
 
-        // A settlement is an entry itself, and must not be the only reason for the next one.
+        // A settlement is an entry itself, and must not be the only reason for the next one. So the
+        // point has to move by more than one entry.
         let advances = truncation > self.truncation.next();
         let truncation = if advances { truncation } else { self.truncation };
 
         let trusts_absent = flaw == Some(ShardFlaw::AbsentReplicasCount);
         let mut shards = BTreeMap::new();
         for (rank, ReportedShard { span, shard, replicas, persisted }) in (0..).zip(reported) {
+            // While the truncation point stands still, a complete replica stays so if its report
+            // confirms it, even if that report is from before the last plan.
             let stays = |member: &NodeId| {
                 shard.complete.contains(member) && (trusts_absent || self.confirms(reports, *member, &span))
             };
             let is_complete =
                 |member: &NodeId| persisted.get(member) >= Some(&truncation) || (!advances && stays(member));
             let mut complete: BTreeSet<NodeId> = replicas.iter().copied().filter(is_complete).collect();
-            // So the last sound replica cannot be removed. Without one, damaged copies are the
-            // best.
+            // Damaged replicas do not count as complete, so that the last sound one cannot be
+            // removed. Without a sound one they do count, because they are the best that is left.
             if !complete.is_subset(damaged) {
                 complete.retain(|member| !damaged.contains(member));
             }
@@ -184,9 +190,10 @@ impl ShardMap {
 }
 
 impl Shard {
-    /// The members of the target become replicas when they have their copies. The other replicas go
-    /// after the last of them, if most of the target have all that has left the log, and if they
-    /// are not the last ones without damage.
+    /// The replicas after a settlement. The members of the target become replicas when they have
+    /// their copies. The replicas outside the target go only when three things hold: all of the
+    /// target are replicas, most of the target have all that has left the log, and no last
+    /// undamaged copy is lost.
     fn next_replicas(
         &self,
         persisted: &Persisted,

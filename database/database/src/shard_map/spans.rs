@@ -25,6 +25,7 @@ impl SpanSet {
 
     /// Whether it has every key of a span.
     pub fn covers(&self, span: &Span) -> bool {
+        // Own spans do not touch, so only the last one that begins in time can cover it.
         let after = self.0.partition_point(|own| own.start <= span.start);
         span.is_empty() || self.0[..after].last().is_some_and(|own| own.covers(span))
     }
@@ -68,7 +69,10 @@ impl SpanSet {
         self.complement().with(other).complement()
     }
 
+    /// All other keys.
     fn complement(&self) -> SpanSet {
+        // Each gap reaches from the end of a span to the start of the next. There is no gap after a
+        // span without an end.
         let starts = [Some(Bytes::new())].into_iter().chain(self.0.iter().map(|span| span.end.clone()));
         let ends = self.0.iter().map(|span| Some(span.start.clone())).chain([None]);
         starts.zip(ends).filter_map(|(start, end)| Some(Span { start: start?, end })).collect()

@@ -22,9 +22,11 @@ pub(super) struct Absences(BTreeMap<NodeId, Absence>);
 
 #[derive(Clone, Copy, Debug)]
 struct Absence {
-    /// Its seconds in the log, and the entry that has set them.
+    /// The seconds that are left according to the log.
     seconds: u64,
+    /// The entry that has set `seconds`, if it is known.
     announced: Option<Index>,
+    /// The end of the absence by this planner's clock.
     ends_at: Duration,
 }
 
@@ -37,6 +39,8 @@ impl Absences {
             let mut ends_at = now + Duration::from_secs(seconds);
             if let Some(known) = self.0.get(member) {
                 let is_same = seconds == known.seconds && announced == known.announced;
+                // The leader's countdown is seen with a delay, and must not move the end back. Any
+                // other change is an operator's, and starts the timer anew.
                 let is_counted_down = seconds < known.seconds && ends_at <= known.ends_at + COUNT_DELAY_MAX;
                 if is_same || is_counted_down {
                     ends_at = ends_at.min(known.ends_at);
@@ -50,12 +54,13 @@ impl Absences {
         self.0.keys().copied()
     }
 
-    /// The rest of a member's absence.
+    /// The time that is left of a member's absence; `None` if it has none, or it is over.
     pub fn left(&self, now: Duration, member: NodeId) -> Option<Duration> {
         self.0.get(&member)?.ends_at.checked_sub(now)
     }
 
-    /// The change that writes the rest of the absences to the log, if that is due for one of them.
+    /// The change that writes the remaining seconds of the absences to the log, if that is due for
+    /// one of them.
     pub fn countdown(&self, now: Duration) -> Option<ShardChange> {
         let mut change = IntentChange::default();
         let mut is_due = false;

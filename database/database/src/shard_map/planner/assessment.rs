@@ -12,7 +12,7 @@ use crate::shard_map::rebalance::{Candidate, Rebalance, Refusal};
 
 /// Under load any member is behind now and then. Commands avoid one that stays so for this time.
 const BEHIND_NOTABLE: Duration = Duration::from_secs(30);
-/// The most members that an advice calls back.
+/// The most members in a [`Remedy::Back`].
 const RECALLED_MAX: usize = 8;
 
 /// The leader's view of the members.
@@ -84,8 +84,10 @@ impl Planner {
     }
 }
 
-/// Tries the commands with the function that would refuse them.
+/// The remedy for missing copies, if there is one. It tries each command with the code that the
+/// command itself uses, so that the advice will not be refused.
 fn remedy(situation: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
+    // The copy at an absent member counts only if the absence was announced.
     let counts = |id: &&NodeId| !assessment.absent.contains(id) || situation.intents.away.contains_key(id);
     let lacks_copy = situation.map.shards.iter().zip(&situation.signals.shards).any(|(shard, seen)| {
         seen.has_sound_replica && shard.target.iter().filter(counts).count() < situation.map.copies as usize
@@ -97,6 +99,8 @@ fn remedy(situation: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
     let mut rebalance = situation.rebalance(assessment);
     let Err(refusal) = situation.try_out(&rebalance) else { return Some(Remedy::Rebalance) };
 
+    // The running members that are leaving or away are called back one by one, until a rebalance
+    // would succeed.
     let excused = situation.intents.leaving.iter().chain(situation.intents.away.keys());
     let mut recalled = BTreeSet::new();
     for id in excused.filter(|id| !assessment.absent.contains(id)).take(RECALLED_MAX) {
@@ -117,8 +121,8 @@ fn remedy(situation: Situation<'_>, assessment: &Assessment) -> Option<Remedy> {
 }
 
 impl Situation<'_> {
-    /// The rebalance that keeps the members leaving. Only the aim of the copies can refuse it, so
-    /// it leaves out the others, which take much longer.
+    /// A rebalance in which the leaving members go on leaving. Only a missing copy can make it
+    /// fail, so it leaves out the other aims, which take much longer.
     fn rebalance(self, assessment: &Assessment) -> Rebalance {
         let candidates = self.signals.members.iter().map(|(id, seen)| {
             let candidate = Candidate {

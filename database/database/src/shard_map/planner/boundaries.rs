@@ -1,4 +1,7 @@
 //! The steps that the measure of a layout does not cover: splits, merges, and moves by load.
+//!
+//! Shards are named by their ranks, and members by their places in `Layout::shares`. The *load* of
+//! a shard or a member is its number of changes in a second.
 
 use bytes::Bytes;
 use synod_machine::NodeId;
@@ -8,10 +11,12 @@ use crate::shard_map::layout::{Aim, Layout, Move};
 use crate::shard_map::{Condition, SHARDS_MAX, Shard, placement};
 
 /// A move by load is worth its copy if the shard has more changes than the gap between the two
-/// members divided by this. The second figure holds if neither such a move nor a split is possible.
+/// members divided by this.
 const WORTHWHILE_DIVISOR: i128 = 8;
+/// The divisor that applies if neither a worthwhile move nor a split is possible.
 const LAST_RESORT_DIVISOR: i128 = 64;
-/// Load splits no shard once there are this many times as many as a rebalance would make.
+/// No shard is split for its load once there are this many times as many shards as a rebalance
+/// would make.
 const BUSY_SHARDS_FACTOR_MAX: usize = 4;
 
 impl Situation<'_> {
@@ -39,6 +44,7 @@ impl Situation<'_> {
         }
 
         let mut step = self.step_to(layout, Reason::Large(cuts.iter().map(|(rank, _)| *rank).collect()));
+        // The last one comes first, so that the other ranks stay valid.
         for (rank, cut) in cuts.into_iter().rev() {
             let (_, target) = &step.plan.shards[rank];
             step.plan.shards.insert(rank + 1, (cut, target.clone()));
@@ -51,6 +57,7 @@ impl Situation<'_> {
         let ranks = self.small_pairs(layout, |rank| {
             let one = &self.map.shards[rank];
             let next = &self.map.shards[rank + 1];
+            // A plan may merge them only if some replica is complete in both.
             one.target == next.target && !one.complete.is_disjoint(&next.complete)
         })?;
         let mut step = self.step_to(layout, Reason::Small(ranks.clone()));
@@ -64,6 +71,7 @@ impl Situation<'_> {
     pub(super) fn gather(self, before: &Layout) -> Option<Step> {
         let mut layout = before.clone();
         let mut moved = Vec::new();
+        // The callback makes the moves. The pairs themselves only show whether there was any.
         self.small_pairs(before, |first| {
             let is_smaller = before.pieces[first].peak_bytes <= before.pieces[first + 1].peak_bytes;
             let (smaller, larger) = if is_smaller { (first, first + 1) } else { (first + 1, first) };
@@ -77,12 +85,14 @@ impl Situation<'_> {
         Some(self.step_to(&layout, Reason::Apart(moved)))
     }
 
-    /// Moves a shard away from a member with too many changes, or else splits its busiest shard.
+    /// Moves a shard away from the member `from`, which has too many changes, or else splits its
+    /// busiest shard.
     pub(super) fn spread_load(self, layout: &Layout, from: usize) -> Result<Step, Obstacle> {
         let giver = &layout.shares[from];
         let changes = |rank: usize| i128::from(layout.pieces[rank].changes);
         let gap = |it: &Move| giver.changes - layout.shares[it.to].changes;
-        // With more changes, over half of the gap would open again on the other side.
+        // The most changes that a moved shard may have. With more, over half of the gap would open
+        // again on the other side.
         let changes_max = |it: &Move| gap(it) / 4 * 3;
 
         let mut moves =
@@ -100,6 +110,8 @@ impl Situation<'_> {
             return Ok(step);
         }
 
+        // No move is worthwhile. The busiest shard is split if it has too many changes to move.
+        // Otherwise the obstacle is named, unless a move of the last resort helps.
         let rank = giver.ranks.iter().copied().max_by_key(|rank| changes(*rank)).ok_or(Obstacle::NoSource)?;
         let obstacle = match moves.iter().find(|it| it.rank == rank) {
             None if layout.pieces[rank].is_pinned => Obstacle::Pinned,
@@ -116,6 +128,7 @@ impl Situation<'_> {
         move_one(LAST_RESORT_DIVISOR).ok_or(obstacle)
     }
 
+    /// The step for a move by load, unless the layout would then need a move by size.
     fn move_by_load(self, layout: &Layout, the_move: Move, giver: NodeId) -> Option<Step> {
         let mut after = layout.clone();
         after.make(the_move);
@@ -125,7 +138,8 @@ impl Situation<'_> {
         move_back.is_none().then_some(step)
     }
 
-    /// Replicas of an earlier version know only the cut by bytes, which helps in a large shard.
+    /// Splits a shard at the key that divides its changes. Replicas of an earlier version know only
+    /// the cut by bytes, which helps in a large shard.
     fn split_by_load(self, layout: &Layout, rank: usize) -> Option<Step> {
         let cut = self.signals.shards[rank].load.as_ref()?.busy_cut.clone();
         let bytes_max = self.split_bytes(layout, layout.quotas().median) / 2;
@@ -133,8 +147,8 @@ impl Situation<'_> {
             .or_else(|| self.split(layout, bytes_max, |other| other == rank))
     }
 
-    /// The usual size of a shard: an eighth of a member's mean share, so that moves can even it
-    /// out. It is bounded by shares of `quota`.
+    /// The size above which a shard is split: an eighth of a member's mean share, so that moves can
+    /// even it out. It is between a 32nd and an eighth of `quota`.
     pub(super) fn split_bytes(self, layout: &Layout, quota: u64) -> u64 {
         let total = layout.pieces.iter().map(|piece| piece.peak_bytes).fold(0, u64::saturating_add);
         let share = total.saturating_mul(self.map.copies.into()) / layout.shares.len().max(1) as u64;

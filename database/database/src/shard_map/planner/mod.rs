@@ -1,9 +1,9 @@
 //! The planner: the steps by which the shards of a divided keyspace look after themselves.
 //!
-//! Every member shows it the map and the members' signals about once a second. At the leader it
-//! proposes one [`Step`] at a time, as an ordinary [`Plan`], or names its [`Obstacles`]. A plan
-//! names the map on which it rests, so the planner cannot collide with an operator or with a former
-//! leader. Only a repair changes a plan that is still being carried out.
+//! Every member has a planner, and shows it the map and its [`Signals`] about once a second. At the
+//! leader the planner proposes one [`Step`] at a time, as an ordinary [`Plan`], or names its
+//! [`Obstacles`]. A plan names the map on which it rests, so the planner cannot collide with an
+//! operator or with a former leader. Only a repair changes a plan that is still being carried out.
 //!
 //! # Why it comes to rest
 //! Each move lowers the measure of the [layout](super::layout), or prepares a merge, or evens out
@@ -46,14 +46,14 @@ const CUT_DIVISOR: u64 = 64;
 const NOTABLE_DIVISOR: u64 = 8;
 /// The most shards that one step moves for the balance or for merges, or tries for the load.
 const MOVES_MAX: usize = 8;
-/// The most moments for which one look computes the repairs.
+/// The most future moments for which one call of [`Planner::advise`] tries to find a repair.
 const FORECASTS_MAX: usize = 8;
 
 /// The steps that the planner may take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum AutoMode {
-    /// None.
+    /// It takes no steps.
     Off,
     /// It replaces replicas that stay unsound, relieves members that are nearly full, and keeps up
     /// the copies and the zones of each shard.
@@ -127,7 +127,8 @@ pub struct ShardLoad {
     pub changes: u64,
     /// The key at which it should be split, if it is large enough for that.
     pub(crate) cut: Option<Bytes>,
-    /// The key that divides its changes, if it has many. A report has it in its last part.
+    /// The key that divides its changes, if it has many. It is not encoded here, but travels in the
+    /// last part of a load report.
     pub(crate) busy_cut: Option<Bytes>,
 }
 
@@ -136,10 +137,10 @@ record!(ShardLoad { bytes, peak_bytes, changes, cut, busy_cut as skipped });
 /// A member's knowledge of the cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Signals {
-    /// `None` if it is out of touch.
+    /// The leader; `None` if this member is not in touch with one.
     pub leader: Option<NodeId>,
     pub members: BTreeMap<NodeId, MemberSignals>,
-    /// By rank.
+    /// The shards, by rank.
     pub shards: Vec<ShardSignals>,
 }
 
@@ -187,6 +188,7 @@ impl Signals {
             && self.shards.iter().all(|shard| shard.load.is_some() || !shard.has_sound_replica)
     }
 
+    /// The sum of a figure over all shards that are measured.
     fn total(&self, figure: fn(&ShardLoad) -> u64) -> u64 {
         self.shards.iter().flat_map(|shard| &shard.load).map(figure).fold(0, u64::saturating_add)
     }
@@ -196,12 +198,13 @@ impl Signals {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Quotas {
     median: u64,
-    /// The smallest notable one. A much smaller member, such as a tie-breaker, can hold only a few
-    /// shards however they are cut.
+    /// The smallest quota that is *notable*, which means not far below the median. A much smaller
+    /// member, such as a tie-breaker, can hold only a few shards however they are cut.
     least: u64,
 }
 
 impl Quotas {
+    /// The median and the smallest notable one of some members' quotas, of which 0 stands for none.
     pub fn of(quotas: impl Iterator<Item = u64>) -> Quotas {
         let mut quotas = Vec::from_iter(quotas.map(|quota| if quota == 0 { QUOTA_ASSUMED } else { quota }));
         quotas.sort_unstable();
@@ -323,9 +326,10 @@ pub(crate) struct Planner {
     former_peak_bytes: u64,
     period_began: Duration,
     last_plan: LastPlan,
-    /// The last step that was due.
+    /// The last step that was due. It shows whether the next plan in the map is this planner's own.
     proposed: Option<Step>,
-    /// The last step that has entered the map.
+    /// The reason of the last plan that has entered the map; `None` if this planner has not made
+    /// it.
     pub taken: Option<Reason>,
 }
 
@@ -364,7 +368,7 @@ impl Situation<'_> {
         sums
     }
 
-    /// Whether a move is under way. One that cannot end must not hold up the other shards.
+    /// Whether a move is under way that can end. One that cannot must not hold up the other shards.
     fn is_copying(self) -> bool {
         self.map.shards.iter().zip(&self.signals.shards).any(|(Shard { replicas, target, .. }, seen)| {
             let sound: BTreeSet<NodeId> = self.signals.those(target, Condition::Sound).collect();
@@ -373,7 +377,7 @@ impl Situation<'_> {
         })
     }
 
-    /// The split that may let a repair go on for which no member has room.
+    /// A split that may unblock a repair for which no member has room.
     fn split_for_room(self, layout: &Layout) -> Option<Step> {
         let bytes_max = self.split_bytes(layout, layout.quotas().least);
 
@@ -383,7 +387,8 @@ impl Situation<'_> {
             return Some(step);
         }
 
-        // So may a part of a shard that is in its way.
+        // Or other shards are in the way, and their parts may fit elsewhere. They are split only
+        // for a missing copy or a leaving member.
         let step = self.split(layout, bytes_max, |_| true)?;
         let is_blocked = |rank: usize| {
             let is_urgent = |need: Need| need.aim < Aim::Room && layout.has_taker_for_part(&need);
@@ -413,17 +418,18 @@ impl Planner {
         (step, obstacles)
     }
 
-    /// The rest of the pause after an operator's plan.
+    /// The time that is left of the pause after the last plan; zero if this planner has made that
+    /// plan.
     fn rest(&self, situation: Situation<'_>) -> Duration {
         if self.last_plan.is_own { Duration::ZERO } else { self.pause(situation) }
     }
 
-    /// The rest of the pause after the last plan, whoever has made it.
+    /// The time that is left of the pause after the last plan, whoever has made it.
     fn pause(&self, situation: Situation<'_>) -> Duration {
         situation.config.rest.saturating_sub(self.now - self.last_plan.seen_at)
     }
 
-    /// The first step for copies or for room.
+    /// The earliest step that makes missing copies, empties a leaving member or makes room.
     fn repair(&self, situation: Situation<'_>) -> Option<Step> {
         // An older version reports no sizes, so a repair does not wait for them for ever.
         let patience = situation.config.replace_after.max(situation.config.replace_majority_after);
@@ -433,7 +439,8 @@ impl Planner {
             return None;
         }
 
-        // The moments to look at: now, the end of the pause, and the deadlines of the members.
+        // The moments to look at, as times from now: now, the end of the pause, and the deadlines
+        // of the members.
         let mut waits = BTreeSet::from([Duration::ZERO, self.rest(situation)]);
         for id in situation.signals.members.keys() {
             let Deadlines { failed, behind, absent } = self.deadlines(situation, *id);
@@ -445,6 +452,7 @@ impl Planner {
     /// The step for copies or for room that is due after `wait`, if nothing else happens.
     fn repair_after(&self, situation: Situation<'_>, wait: Duration) -> Option<Step> {
         let layout = self.layout(situation, Some(wait));
+        // No shard is moved for its size while sizes are missing.
         let moves_max = if situation.signals.is_measured() { usize::MAX } else { 0 };
         let step = match situation.improve(&layout, Aim::RoomAtPeak, moves_max) {
             Some(step) => step,
@@ -459,12 +467,14 @@ impl Planner {
         (!is_early).then_some(Step { wait, ..step })
     }
 
-    /// The first step for a preference.
+    /// The first step that is only a preference: for zones, for the sizes of shards, for the
+    /// balance or for the load.
     fn upkeep(&self, situation: Situation<'_>) -> Option<Step> {
         if !situation.signals.is_measured() || situation.is_copying() || self.awaits_return() {
             return None;
         }
         let layout = &self.layout(situation, Some(Duration::ZERO));
+        // The parts of a busy shard need the pause to be measured. A tight member gets no pause.
         let wait = if self.last_plan.is_by_load {
             self.pause(situation)
         } else if layout.shares.iter().any(Share::is_tight) {
@@ -495,11 +505,12 @@ impl Planner {
         by_load.min_by_key(|step| step.wait)
     }
 
-    /// The rest of a member's announced absence.
+    /// The time that is left of a member's announced absence; `None` if it has none.
     fn away_for(&self, member: NodeId) -> Option<Duration> {
         self.absences.left(self.now, member)
     }
 
+    /// Whether some member's announced absence is still running.
     fn awaits_return(&self) -> bool {
         self.absences.members().any(|id| self.away_for(id).is_some())
     }

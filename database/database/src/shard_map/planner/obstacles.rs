@@ -18,14 +18,23 @@ pub type Obstacles = BTreeMap<(Aim, Obstacle), Vec<usize>>;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
+    /// The [`AutoMode`] does not allow the step.
     Off,
+    /// The sizes of some shards, or the quotas of some members, are not known yet.
     Unmeasured,
+    /// The planner waits for a member whose absence was announced.
     Away,
+    /// Other moves have to end first.
     Copying,
+    /// An operator has pinned the shard.
     Pinned,
+    /// A member could take the shard, but is suspect.
     Suspect,
+    /// The shard has no sound replica from which to copy.
     NoSource,
+    /// No member can take the shard.
     NoMember,
+    /// The members that could take the shard have no room for it.
     NoRoom,
     /// The shard is a single key, whose history fills its members.
     SingleKey,
@@ -52,7 +61,8 @@ struct Survey<'a> {
 }
 
 impl Planner {
-    /// The obstacles of all shards. There is none to a repair that only waits for its time.
+    /// The obstacles of all shards. `has_step` says whether the planner has a step to take. There
+    /// is none to a repair that only waits for its time.
     pub(super) fn obstacles(&self, situation: Situation<'_>, has_step: bool) -> Obstacles {
         let mut obstacles = Obstacles::new();
         if !situation.map.is_divided() {
@@ -72,7 +82,9 @@ impl Planner {
             let Some(Need { aim, .. }) = layout.need(rank) else { continue };
             let Some(obstacle) = self.obstacle(&survey, rank, aim) else { continue };
 
-            // A sound replica counts as lost only because its member is about to be away.
+            // A sound replica counts as lost only because its member is about to be away. If the
+            // shard has all its copies with these, it lacks no copy, but has to leave those
+            // members.
             let piece = &layout.pieces[rank];
             let lost = &situation.map.shards[rank].target - &piece.target;
             let sound = situation.signals.those(&(&lost & &piece.replicas), Condition::Sound).count();
@@ -86,7 +98,7 @@ impl Planner {
         obstacles
     }
 
-    /// What keeps a shard from the aim that it misses.
+    /// What keeps a shard from the aim that it misses; `None` if the planner will get to it.
     fn obstacle(&self, survey: &Survey<'_>, rank: usize, aim: Aim) -> Option<Obstacle> {
         let Survey { situation, layout, best, .. } = survey;
         let piece = &layout.pieces[rank];
@@ -106,7 +118,8 @@ impl Planner {
             return Some(Obstacle::Unmeasured);
         }
 
-        // These moves are still needed when the planner has done all that it can.
+        // If the need is gone when the planner has done all that it can, only its mode or another
+        // move can be in the way. Otherwise, the moves that are still needed show what is.
         let Some(Need { mut moves, .. }) = best.need(rank).filter(|need| need.aim == aim) else {
             if situation.mode == AutoMode::Off {
                 return Some(Obstacle::Off);
@@ -116,6 +129,7 @@ impl Planner {
         moves.retain(|the_move| best.shares[the_move.to].member.takes <= Takes::IfNeeded);
 
         let Span { start, end } = situation.map.span(rank);
+        // Whether the shard takes more than a quarter of this member's quota.
         let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
         let is_one_key = end == Some(successor(&start)) && layout.targets[rank].iter().any(is_filled);
         Some(if aim == Aim::Room && is_one_key {
@@ -142,6 +156,7 @@ impl Planner {
                 self.timers.get(&share.id).and_then(|timers| timers.busy.until(situation.config.load_lasts));
             let busiest = share.ranks.iter().copied().max_by_key(|rank| layout.pieces[*rank].changes);
             let Some(rank) = busiest else { continue };
+            // The member has not been busy for long enough.
             if left != Some(Duration::ZERO) {
                 continue;
             }

@@ -1,5 +1,9 @@
 //! The planner's timers. Every member keeps them, so an election resets none, and they run down
 //! slowly, so one good sample resets none either.
+//!
+//! A member whose timer has reached the limit is due for a replacement. If that has happened more
+//! than once, it is suspect during a *probation*, for which it has to stay sound. Unless a function
+//! says otherwise, its `limit` is [`PlannerConfig::replace_after`], the time until a replacement.
 
 use std::time::Duration;
 
@@ -9,15 +13,18 @@ use crate::shard_map::Condition::{self, Absent, Behind};
 
 /// A whole zone is more likely cut off than lost, so its members get this multiple of the time.
 const ZONE_PATIENCE: u32 = 3;
-/// A crash soon after a return counts as one in so many parts of the time until a replacement.
+/// A *relapse* is a crash soon after a return. It adds the time until a replacement, divided by
+/// this, to the timer `failed`.
 const RELAPSE_DIVISOR: u32 = 10;
-/// Under a heavy load any member is often behind, so a second in which it is not outweighs so many.
+/// The timer `behind` runs down this many times as fast as it runs up, because under a heavy load
+/// any member is often behind.
 const CAUGHT_UP_FACTOR: u32 = 20;
 /// Each time that a member fails after it was trusted again, its probation grows by this factor, up
 /// to this number of times.
 const PROBATION_FACTOR: u32 = 4;
 const PROBATION_STEPS_MAX: u32 = 3;
-/// Failures are forgotten this multiple of the time until a replacement after their probation.
+/// Failures are forgotten when a member has stayed sound for its probation, and then for this
+/// multiple of the time until a replacement.
 const MEMORY_FACTOR: u32 = 12;
 /// A suspect member keeps failing if it has crashed so often soon after a return.
 const RELAPSES_NOTABLE: u32 = 2;
@@ -33,7 +40,8 @@ pub struct Timers {
     pub behind: Timer,
     /// It runs while the member has more than one and a half times the mean number of changes.
     pub busy: Timer,
-    /// When it has returned from its last absence; `None` while it is absent.
+    /// When the member has returned from its last absence; `None` while it is absent, or if it
+    /// never was.
     returned_at: Option<Duration>,
     failures: Failures,
 }
@@ -46,6 +54,8 @@ struct Failures {
     count: u32,
     /// Its crashes soon after a return.
     relapses: u32,
+    /// Whether it has not been trusted again since its last failure. Until then, no further one is
+    /// counted.
     is_on_probation: bool,
     /// The time since it was last absent, corrupt, or behind for too long.
     sound_for: Duration,
@@ -69,7 +79,7 @@ struct Sample {
     condition: Condition,
     /// The multiple of the usual time that it gets if it has failed.
     patience: u32,
-    /// Whether its failures do not count.
+    /// Whether its failures do not count, because its absence was announced.
     is_excused: bool,
     /// Whether it has too many changes; `None` while some shard is not measured.
     is_busy: Option<bool>,
@@ -93,6 +103,7 @@ impl Timers {
         let limit = config.replace_after;
         let is_absent = condition == Absent;
         let has_failed = condition > Behind;
+        // It has failed neither at the observation before nor at this one.
         let has_stayed_sound = !self.failed.is_running() && !has_failed;
 
         let mut is_relapse = false;
@@ -105,6 +116,7 @@ impl Timers {
 
         let is_behind = condition == Behind && !is_excused;
         let is_busy = is_busy.unwrap_or(self.busy.is_running());
+        // The last argument is the divisor: 1 or more lets a timer run up, and 0 lets it run down.
         self.failed.run(passed, passed / 2, limit, if has_failed { patience } else { 0 });
         self.absent.run(passed, passed / 2, config.replace_majority_after, is_absent.into());
         self.behind.run(passed, passed.saturating_mul(CAUGHT_UP_FACTOR), limit, is_behind.into());
@@ -121,9 +133,9 @@ impl Timers {
         self.note_failures(has_stayed_sound.then_some(passed), limit);
     }
 
-    /// Follows the timers. The member has been neither absent nor corrupt for `sound` since the
-    /// last call. One that is too slow for its shards catches up without them, so that is a failure
-    /// too.
+    /// Updates `failures` from the timers. `sound` is the time since the last call, or `None` if
+    /// the member was absent or corrupt in it. Staying behind counts as a failure too, because a
+    /// member that is too slow for its shards catches up without them, and would get them back.
     fn note_failures(&mut self, sound: Option<Duration>, limit: Duration) {
         let is_due = (self.failed.sum >= limit && sound.is_none()) || self.behind.sum >= limit;
         let failures = &mut self.failures;
@@ -149,11 +161,12 @@ impl Timers {
     }
 }
 
-/// The time for which something has held, less some time for which it has not.
+/// The time for which a condition has held, less some time for which it has not.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timer {
     pub sum: Duration,
-    /// 0 while it does not hold, and above 1 if the time counts only in part.
+    /// 0 while the condition does not hold. Otherwise the passing time is divided by this before it
+    /// is added.
     divisor: u32,
 }
 
@@ -167,8 +180,8 @@ impl Timer {
         self.divisor > 0
     }
 
-    /// Adds the time `up` if it has held since the last call, and takes `down` off if not. The new
-    /// `divisor` counts from now on.
+    /// Adds the time `up` if the condition has held since the last call, and takes `down` off if
+    /// not. The sum stops at `limit`. The new `divisor` counts from now on.
     fn run(&mut self, up: Duration, down: Duration, limit: Duration, divisor: u32) {
         self.sum = if self.is_running() {
             self.sum.saturating_add(up / self.divisor).min(limit)
@@ -187,6 +200,7 @@ impl Planner {
         self.now = now;
         self.absences.follow(now, situation.intents);
 
+        // The map has a new plan. It is this planner's own if it has the shards that were proposed.
         if self.last_plan.index != map.planned {
             let own = self.proposed.take().filter(|step| step.plan.shards == map.unchanged().shards);
             self.taken = own.map(|step| step.reason);
@@ -205,6 +219,7 @@ impl Planner {
         }
         self.peak_bytes = self.peak_bytes.max(signals.total(|load| load.bytes));
 
+        // The wait for sizes begins at the first observation.
         if signals.is_measured() || self.measured_at.is_none() {
             self.measured_at = Some(now);
         }
