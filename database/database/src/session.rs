@@ -1,9 +1,10 @@
 //! The session table: a change that is sent several times takes effect at most once.
 //!
 //! Each node has one session, which is replaced when the node restarts. A session has the sequence
-//! numbers of applied changes at or above a floor, which the node itself declares. So its size is
-//! limited by the number of changes that a node may have pending. The table is part of the
-//! replicated state and of snapshots; without it, old copies would take effect again.
+//! numbers of applied changes at or above a floor, which the node itself declares with each change:
+//! it no longer waits for the changes below it. So a session's size is limited by the number of
+//! changes that a node may have pending. The table is part of the replicated state and of
+//! snapshots; without it, old copies would take effect again.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -25,7 +26,9 @@ pub struct Sessions {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Session {
+    /// The node's newest boot from which a change was applied. Changes of earlier ones are ignored.
     boot: u64,
+    /// No change with a lower sequence number takes effect any more.
     floor: u64,
     /// The applied sequence numbers at or above the floor, ascending. They mostly come in order,
     /// and all of them are encoded after each batch, so a queue is faster than a tree.
@@ -34,7 +37,7 @@ struct Session {
 
 record!(Sessions { sessions });
 
-/// The number of applied changes has 64 bits.
+/// The stored form has the count of the applied sequence numbers in 64 bits.
 impl Codec for Session {
     fn encode(&self, out: &mut impl BufMut) {
         out.put_u64_le(self.boot);
@@ -55,11 +58,12 @@ impl Codec for Session {
 }
 
 impl Session {
-    /// The place of a sequence number among the applied ones; `None` if it is not new.
+    /// The place in `applied` at which to insert a sequence number; `None` if it is not new.
     fn place_of(&self, sequence: u64) -> Option<usize> {
         if sequence < self.floor {
             None
         } else if self.applied.back() < Some(&sequence) {
+            // The usual case: it is above the last applied number, or there is none.
             Some(self.applied.len())
         } else {
             self.applied.binary_search(&sequence).err()
@@ -99,7 +103,7 @@ impl Sessions {
         })
     }
 
-    /// The changes of a node's boot that are in this table and not in an earlier one.
+    /// The sequence numbers of a node's boot that this table has as applied, and `earlier` has not.
     pub fn decided_since(&self, earlier: &Sessions, node: NodeId, boot: u64) -> Vec<u64> {
         let of = |table: &Sessions| {
             let session = table.sessions.get(&node).filter(|session| session.boot == boot);
@@ -109,7 +113,7 @@ impl Sessions {
         of(self).into_iter().filter(|sequence| before.binary_search(sequence).is_err()).collect()
     }
 
-    /// The newest boot of a node from which a change was applied.
+    /// The newest boot of a node from which a change was applied; 0 if there is none.
     pub fn boot(&self, node: NodeId) -> u64 {
         self.sessions.get(&node).map_or(0, |session| session.boot)
     }

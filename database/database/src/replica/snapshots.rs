@@ -6,9 +6,10 @@
 //! replaces it. A chunk that is repeated or out of order is answered with the cursor of the next
 //! one.
 //!
-//! A snapshot of a divided keyspace has the shared state only. Its receiver keeps its keys, and
-//! copies their changes from other replicas. Raft knows such a snapshot by an earlier entry than
-//! the one that it was taken at (`node/group/shards.rs`).
+//! A snapshot of a divided keyspace has only the *shared state*, which is what all members have in
+//! common, without any keys. Its receiver keeps its keys, and copies their changes from other
+//! replicas. Raft knows such a snapshot by an earlier entry than the one that it was taken at
+//! (`node/group/shards.rs`).
 
 use std::collections::BTreeMap;
 
@@ -32,12 +33,14 @@ use crate::repair::message::StoreChunk;
 use crate::session::Sessions;
 use crate::{DamageFlaw, Level, ShardFlaw};
 
-/// A disk that was full for a moment fails one transfer, and the next one begins by itself. A
-/// member whose engine fails again has to stop, since it would never catch up.
+/// The number of transfers in a row that the engine may fail before the member stops. A disk that
+/// was full for a moment fails one transfer, and the next one begins by itself. A member whose
+/// engine fails again has to stop, since it would never catch up.
 const FAILED_TRANSFERS_MAX: u32 = 2;
 
 /// The snapshots that are on their way to or from this replica.
 pub(super) struct Snapshots<K: Kv> {
+    /// The snapshots that are being sent, by their receivers.
     outgoing: BTreeMap<NodeId, Outgoing<K>>,
     incoming: Option<Incoming<K>>,
     /// Transfers that the engine has failed since the last that succeeded.
@@ -46,6 +49,7 @@ pub(super) struct Snapshots<K: Kv> {
 
 /// The store as of a peer's first request.
 struct Outgoing<K: Kv> {
+    /// The last entry that was applied to `view`.
     point: SnapshotMeta,
     view: View<K::Snapshot>,
 }
@@ -85,7 +89,8 @@ impl<K: Kv> Snapshots<K> {
     /// Installs the chunk at `cursor` of a snapshot that replaces a damaged store.
     ///
     /// # Panics
-    /// If no entry waits for a repair, or the node has not passed the snapshot's entry.
+    /// If no entry waits for a repair, or the snapshot is of a later entry than the last one that
+    /// waits.
     pub fn install_repair(
         &mut self,
         base: &mut Base<K>,
@@ -120,6 +125,8 @@ impl<K: Kv> Snapshots<K> {
         self.incoming = None;
     }
 
+    /// Reads the chunk at `cursor` for a peer. `point` names the snapshot that is being sent, and
+    /// `None` begins a new one. An empty cursor stands for the first chunk.
     fn read_chunk(
         &mut self,
         state: &mut State<K>,
@@ -150,6 +157,7 @@ impl<K: Kv> Snapshots<K> {
             return raft::Done::Unreadable { peer };
         };
         let is_shared = state.is_snapshot_shared(held.index);
+        // Raft knows a shared snapshot by an earlier entry, so its points cannot be compared.
         if !is_shared && point.as_ref().is_some_and(|point| point != held) {
             return raft::Done::Unreadable { peer };
         }
@@ -184,12 +192,14 @@ impl<K: Kv> Snapshots<K> {
 
     /// Ends the member when its engine, not the peer, has failed transfers repeatedly.
     fn transfer_failed(&mut self, doing: &str, error: &StoreError) {
+        // Only a failure of the engine counts.
         self.failed_transfers += u32::from(error.is_fatal());
         if self.failed_transfers >= FAILED_TRANSFERS_MAX {
             exit_with(format!("the store cannot {doing}: {error}; mend this, and start the member again"));
         }
     }
 
+    /// Takes a chunk of the snapshot at `point`. A chunk with an empty cursor begins a transfer.
     fn install_chunk(
         &mut self,
         base: &mut Base<K>,
@@ -198,7 +208,8 @@ impl<K: Kv> Snapshots<K> {
         chunk: raft::Chunk,
         out: &mut Output<Node>,
     ) -> raft::Done {
-        // The engine must not go back to content that was staged before its present one.
+        // A move has replaced the store, and the engine must not go back to content that was staged
+        // before its present one. So a transfer that is under way has to begin again.
         if base.state.was_emptied {
             base.state.was_emptied = false;
             self.incoming = None;
@@ -218,6 +229,7 @@ impl<K: Kv> Snapshots<K> {
             return raft::Done::Installed { point, next: Some(expected) };
         }
 
+        // The installer says whether this was the last chunk.
         match installer.accept(&chunk.data) {
             Ok(false) => raft::Done::Installed { point, next: Some(installer.cursor().encode()) },
             Ok(true) => self.finish_installation(base, sharding, point, out),
@@ -240,6 +252,7 @@ impl<K: Kv> Snapshots<K> {
         let Some(Incoming { installer, .. }) = self.incoming.take() else {
             return raft::Done::Uninstallable { point };
         };
+        // Entries that have waited for the copy of a shard are applied first.
         apply::resume(base, sharding, out);
         if base.state.cluster.own.level >= Level::SHARDS && base.state.point.index >= point.index {
             // The store is ahead of the log, and only the log needs this snapshot.
@@ -247,6 +260,7 @@ impl<K: Kv> Snapshots<K> {
             return raft::Done::Installed { point, next: None };
         }
 
+        // The last revision that the watches and the keys have from the old store.
         let seen = base.state.store.revision();
         let is_shared = installer.is_shared();
         match replace_store(&mut base.state, installer) {
@@ -299,7 +313,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
     assert!(fits, "expected the snapshot of {point:?}, found that of {:?}", state.point);
 
     let boot = state.sessions.boot(state.config.me);
-    // A recovering member has no boot number.
+    // A recovering member has no boot number yet, which is shown by 0.
     if boot > state.boot && state.boot > 0 {
         exit_with(format!(
             "expected a snapshot with changes of this member's start number {} or earlier ones, found one of \
@@ -308,6 +322,7 @@ fn load<K: Kv>(state: &mut State<K>, point: &SnapshotMeta, is_shared: bool) -> V
         ));
     }
 
+    // The snapshot may have compacted history that is not swept yet.
     state.compacting = true;
     state.sessions.decided_since(&sessions, state.config.me, state.boot)
 }

@@ -52,8 +52,10 @@ impl Tally {
         tally
     }
 
-    /// Counts an operation of which this member has applied some parts; `None` if it was refused.
+    /// Counts an operation on a divided keyspace. `parts` are those that this member has applied;
+    /// `None` if the operation was refused.
     pub(super) fn count_parts(&mut self, operation: &Operation, parts: Option<&[Part]>) {
+        // The counts depend only on the branches that were taken, so the outcome needs no keys.
         let outcome = parts.map(|parts| {
             let path = parts.first().map_or(&[][..], |part| &part.path);
             operation.outcome(0, path, Vec::new())
@@ -73,6 +75,7 @@ impl Tally {
             Operation::LeaseGrant { .. } => 4,
             Operation::LeaseRevoke { .. } => 5,
         };
+        // Failures are counted at index 0, and successes at index 1.
         self.operations[kind][usize::from(outcome.is_some())] += 1;
         let Some(outcome) = outcome else { return };
 
@@ -97,6 +100,7 @@ impl Tally {
         self.ranges += comparisons;
     }
 
+    /// The number of reads and writes so far.
     fn accesses(&self) -> u64 {
         self.ranges + self.puts + self.deletes
     }
@@ -112,7 +116,8 @@ impl Tally {
         self.deletes += 1;
     }
 
-    /// Counts the operations of the branches that were taken, and returns their comparisons.
+    /// Counts the operations of the branches that were taken. Returns the number of comparisons,
+    /// including those of nested transactions, which the caller has to count.
     fn txn(&mut self, request: &TxnRequest, response: &TxnResponse) -> u64 {
         let branch = if response.succeeded { &request.success } else { &request.failure };
         let mut comparisons = request.compare.len() as u64;

@@ -2,7 +2,7 @@
 //!
 //! About once a second, if there are new revisions, the leader puts a [`Mark`] into the log: its
 //! revision and its time. So the last mark before a time may lack a second of changes, but it has
-//! no later ones. The entry takes no revision, and an idle cluster has none.
+//! no later ones. A mark takes no revision itself, so an idle cluster logs no marks.
 //!
 //! The marks are in numbered pages among the store's metadata, so that a new one rewrites little.
 
@@ -19,13 +19,14 @@ use crate::codec::{Codec, decode_stored, record};
 
 /// The time between two marks of a busy cluster.
 pub const MARK_EVERY: Duration = Duration::from_secs(1);
-/// The numbers of the first page, and of the one after the last. The pages' names begin alike.
+/// The name of the record with the number of the first page, and that of the one after the last. It
+/// is also the prefix of the pages' names.
 const META_TIMES: &[u8] = b"times";
 /// The marks in a full page. Only the last page can have fewer.
 const PAGE_MARKS: usize = 64;
 /// The pages that stay although their revisions are compacted: an hour of a busy cluster.
 const PAGES_MIN: u64 = 64;
-/// Three days of a busy cluster, in 4 MB.
+/// The most pages: three days of a busy cluster, in 4 MB.
 const PAGES_MAX: u64 = 4_096;
 /// A clock that is further behind the last mark shows that one of two clocks was set wrongly.
 const SKEW_MILLIS_MAX: u64 = 60_000;
@@ -60,6 +61,7 @@ pub(crate) fn add<K: Kv>(store: &mut Store<K>, mut mark: Mark) -> Result<(), Sto
         return Ok(());
     }
 
+    // This is used only if the loop drops marks, of which the newest goes first.
     let last_dropped_millis = marks.last().map_or(0, |last| last.millis);
     let mut first_dropped_millis = None;
     while let Some(dropped) = marks.pop_if(|last| last.millis > mark.millis.saturating_add(SKEW_MILLIS_MAX)) {
@@ -107,19 +109,21 @@ pub(crate) fn clear<K: Kv>(store: &mut Store<K>) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The step of a clock that leaves the revision of a time in doubt. `now` is the present time.
+/// The step of a clock that leaves the revision of the time `millis` in doubt, if there is one.
+/// `now` is the present time, also in milliseconds since 1970.
 ///
 /// # Errors
 /// When the store cannot be read.
 pub fn doubt<S: Reader>(view: &View<S>, millis: u64, now: u64) -> Result<Option<Setback>, StoreError> {
     let (Some(early), _) = split(view, |mark| mark.millis <= millis, 0)? else { return Ok(None) };
     let all = Setback::all(view)?.into_iter();
-    // The advice names a time before the step, which must be before all steps that are in the way.
+    // The error advises a time before the step, so it needs the step that has gone back furthest.
     let in_the_way = all.filter(|setback| setback.puts_in_doubt(millis, early.millis, now));
     Ok(in_the_way.min_by_key(|setback| setback.millis))
 }
 
-/// The last mark that `is_early`, and up to `count` marks after it.
+/// The last mark that `is_early` accepts, and up to `count` marks after it. All early marks must
+/// come before the others.
 ///
 /// # Errors
 /// When the store cannot be read.

@@ -1,7 +1,8 @@
 //! The large steps back of the leaders' clocks, and the times that they leave in doubt.
 //!
 //! The marks do not show which clock was right, the one before the step or the one after it. If it
-//! was the first, then a time between them would lead to later changes. So such a time is refused.
+//! was the first, the marks after the step have times that are too early, and a time that the clock
+//! has gone back over would lead to changes that were made after it. So such a time is refused.
 //!
 //! Earlier versions drop the same marks, and carry this list along unread.
 
@@ -47,8 +48,8 @@ impl Setback {
         decoded(view.meta(META_SETBACKS)?)
     }
 
-    /// Whether the last mark before the time `asked`, which has the time `marked`, may have later
-    /// changes. `now` is the present time.
+    /// Whether this step may make the time `asked` lead to changes that were made after it.
+    /// `marked` is the time of the last mark up to `asked`, and `now` is the present time.
     pub fn puts_in_doubt(&self, asked: u64, marked: u64, now: u64) -> bool {
         // The clock may have leapt ahead again at any time before its first mark beyond the step.
         let is_within = asked >= self.millis && marked <= self.last_dropped_millis;
@@ -73,7 +74,7 @@ impl Setback {
     }
 }
 
-/// Why a time is refused, and what works instead.
+/// The text says why a time is refused, and what works instead.
 impl fmt::Display for Setback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(

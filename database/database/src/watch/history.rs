@@ -1,4 +1,4 @@
-//! The source of past events.
+//! The source of past events for watches, which is a view of the store.
 
 use synod_storage::kv::{Reader, Span};
 use synod_storage::mvcc::{Event, HistoryLimits, KeyRange, Revision, StoreError, View};

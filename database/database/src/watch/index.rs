@@ -25,6 +25,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
     }
 
     pub fn insert(&mut self, range: &KeyRange, watch: W) {
+        // As in etcd's API, a range with an empty end is a single key.
         if range.end.is_empty() {
             self.keys.entry(range.key.clone()).or_default().insert(watch);
         } else {
@@ -63,7 +64,8 @@ impl<W: Copy + Ord> WatchIndex<W> {
         found
     }
 
-    /// The watches that have events, and these events, grouped by watched range.
+    /// For each watched key or range that has some of these events: its watches, and its events in
+    /// their order.
     pub fn matches<'e>(&self, events: &'e [Event]) -> Vec<(Vec<W>, Vec<&'e Event>)> {
         let mut by_key: BTreeMap<&Bytes, Vec<&Event>> = BTreeMap::new();
         let mut by_range: BTreeMap<&Range, Vec<&Event>> = BTreeMap::new();
@@ -83,7 +85,7 @@ impl<W: Copy + Ord> WatchIndex<W> {
     }
 }
 
-/// Returns whether it was the last watch of its key or range.
+/// Removes a watch, and returns whether it was the last one of its key or range.
 fn remove_from<K: Ord, W: Ord>(watches: &mut BTreeMap<K, BTreeSet<W>>, key: &K, watch: W) -> bool {
     let is_last = watches.get_mut(key).is_some_and(|members| members.remove(&watch) && members.is_empty());
     if is_last {

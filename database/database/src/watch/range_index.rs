@@ -11,12 +11,13 @@ use bytes::Bytes;
 /// A range by its begin and end.
 pub type Range = (Bytes, Bytes);
 
-/// The end that is above every key.
+/// The end that stands for no upper bound, as in etcd's API.
 const INFINITE: &[u8] = b"\0";
 
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
 
+/// A tree of ranges, or a subtree; `None` if it is empty.
 #[derive(Clone, Debug, Default)]
 pub struct RangeIndex(Option<Box<Node>>);
 
@@ -119,6 +120,7 @@ impl Node {
         self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
         let ends = self.children.iter().flat_map(|child| &child.0).map(|child| &child.last_end);
         let (_, own_end) = &self.range;
+        // The infinite end counts as the last one, although its bytes sort early.
         let last = ends.chain([own_end]).max_by_key(|end| (end[..] == *INFINITE, *end));
         self.last_end = last.expect("the node has an end itself").clone();
     }

@@ -7,8 +7,9 @@ use synod_storage::mvcc::{Event, KeyRange, Revision};
 /// The most outputs with events that a stream has and its client has not taken. Each control has
 /// one more output as its answer.
 pub const STREAM_OUTPUTS_MAX: u32 = 256;
-/// The bytes of these events from which a stream gets no more. A client must report that it has
-/// taken all outputs when they had so many bytes, however few they were.
+/// A stream gets no more events while those that its client has not taken have this many bytes. So
+/// a client must report the outputs that it has taken once they have so many bytes, however few
+/// they were.
 pub const STREAM_BYTES_MAX: usize = 32 << 20;
 
 /// The size of events for [`STREAM_BYTES_MAX`]: their keys and values.

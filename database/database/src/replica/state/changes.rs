@@ -27,8 +27,9 @@ impl<K: Kv> State<K> {
     /// Applies the change of the entry at `index`, and returns the reply for its client. The
     /// operations on a divided keyspace are left to [`Sharding`](crate::replica::sharding).
     ///
-    /// The sessions record an operation only when it has met no damage. A member that waits for a
-    /// repair may send them in a snapshot.
+    /// After `Damaged`, the entry waits for a repair and is applied again. So the session table
+    /// records an operation only when it has met no damage: a member that waits for a repair may
+    /// send the table in a snapshot.
     pub fn change(&mut self, index: Index, envelope: Envelope, batch: &mut Batch) -> Result<Reply, Damaged> {
         if self.is_barred_by_move(&envelope.change) {
             self.sessions.record(&envelope);
@@ -41,7 +42,7 @@ impl<K: Kv> State<K> {
             Change::Store(operation) => (&Caller::Nobody, operation),
             Change::Guarded(caller, operation) => (caller, operation),
             _ => {
-                // The record comes first, because giving up a shard flushes.
+                // The session table is updated first, because giving up a shard flushes the store.
                 self.sessions.record(&envelope);
                 return Ok(self.change_metadata(index, envelope.origin, envelope.change, batch));
             }
@@ -52,7 +53,8 @@ impl<K: Kv> State<K> {
         Ok(reply)
     }
 
-    /// The store has its metadata in memory too, so these changes meet no damage.
+    /// Applies a change that is no operation on keys and no step of a move. The store has its
+    /// metadata in memory too, so these changes meet no damage.
     fn change_metadata(&mut self, index: Index, origin: NodeId, change: Change, batch: &mut Batch) -> Reply {
         if let Change::Membership(Some(caller), _)
         | Change::Cluster(Some(caller), _)
@@ -84,6 +86,7 @@ impl<K: Kv> State<K> {
             Change::Time(Some(mark)) => expect_engine(times::add(store, mark)),
             Change::Time(None) => expect_engine(times::clear(store)),
             Change::Backup(change) => {
+                // The change may release retained history, which then has to be swept.
                 self.compacting |= store.is_sweep_held();
                 expect_engine(change.apply(store));
                 if self.config.maintenance_flaw != Some(MaintenanceFlaw::SweepIgnoresBackups) {
@@ -101,8 +104,8 @@ impl<K: Kv> State<K> {
         Reply::Completed
     }
 
-    /// Whether a caller may do this as of the present entry, with the keys that count as attached
-    /// to a lease.
+    /// Checks that a caller may do an operation as of the present entry. `lease_keys` returns the
+    /// keys that count as attached to a lease.
     pub fn permits(
         &self,
         caller: &Caller,
@@ -115,7 +118,7 @@ impl<K: Kv> State<K> {
         self.rights(caller)?.check(operation, lease_keys)
     }
 
-    /// Whether a caller may do everything.
+    /// Checks that a caller may do everything.
     fn permits_all(&self, caller: &Caller) -> Result<(), AuthError> {
         self.auth.rights(caller)?.all()
     }
@@ -142,6 +145,8 @@ impl<K: Kv> State<K> {
         operation: &Operation,
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
+        // The check needs only one key of a lease that is denied, if there is any. Its callback
+        // cannot fail, so damage is noted aside.
         let has_met_damage = Cell::new(false);
         let denied_keys = |lease| match self.denied_lease_key(index, caller, operation, lease) {
             Ok(key) => Vec::from_iter(key),
@@ -160,6 +165,7 @@ impl<K: Kv> State<K> {
             return Ok(Reply::Denied(error));
         }
 
+        // A planted bug applies entries again, and the store takes only ascending indexes.
         let is_repeated = self.config.flaws.apply_again_after_restart;
         let index = if is_repeated { index.0.max(self.store.applied_index() + 1) } else { index.0 };
         let before = self.store.revision();
@@ -194,7 +200,8 @@ impl<K: Kv> State<K> {
             return Ok(Some(key));
         }
 
-        // A lease without keys ends without a revision.
+        // The entry's first outcome shows whether it was permitted then. But `Unchanged` shows
+        // nothing for a revocation, because a lease without keys ends without a revision.
         let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
         match self.first_outcome(index) {
             FirstOutcome::Changed { .. } => Ok(None),
@@ -204,7 +211,8 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Applies the operation of the present entry, so that it ends as it did at first.
+    /// Applies the operation of the present entry. If the entry was applied before a crash, the
+    /// store is told its outcome then, so that damage cannot make it end differently.
     pub fn with_first_outcome<T>(
         &mut self,
         apply: impl FnOnce(&mut Store<K>) -> Result<T, StoreError>,
@@ -238,7 +246,7 @@ impl<K: Kv> State<K> {
             (_, Ok(Outcome::LeaseGrant { id, ttl_seconds })) => {
                 batch.applied.leases.push((*id, Some(seconds(*ttl_seconds))));
                 self.track_lease(*id);
-                // They belonged to an earlier lease with this id.
+                // A checkpoint in this batch belonged to an earlier lease with this id.
                 batch.applied.checkpoints.entry(*id).and_modify(|remaining| *remaining = None);
             }
             (Operation::Compact { .. }, Ok(_)) => {
@@ -248,11 +256,13 @@ impl<K: Kv> State<K> {
             _ => {}
         }
 
+        // A large deletion has written a range tombstone, which the sweep has to expand.
         self.compacting |= done.later.is_some();
         batch.add_revision(done.revision, done.events, done.later);
         Reply::Applied { revision: done.revision, outcome: done.outcome }
     }
 
+    /// Records the seconds that remain of each lease. 0 gives a lease its full time again.
     pub(super) fn checkpoint_leases(&mut self, leases: Vec<(LeaseId, u64)>, applied: &mut Applied) {
         for (id, remaining) in leases {
             let remaining = i64::try_from(remaining).ok().filter(|remaining| *remaining > 0);
@@ -278,10 +288,12 @@ impl<K: Kv> State<K> {
         self.store.set_meta(META_STATE, Some(self.auth.to_bytes()));
     }
 
+    /// Logs a user in with a Kerberos ticket, unless its authenticator has been used before.
     fn log_in(&mut self, login: TicketLogin, applied: &mut Applied) -> Result<(), AuthError> {
         let accepted =
             self.auth.log_in(login.token.clone().unwrap_or_default(), login.user.clone(), login.checked)?;
 
+        // The cache of used authenticators is spread over several records of the metadata.
         let name = login.record();
         let stored = self.store.meta(&name).and_then(|stored| decode_stored(stored, "authenticators"));
         let mut replays: Replays = expect_engine(stored).unwrap_or_default();

@@ -1,4 +1,6 @@
-//! The replicated state of the cluster itself: its members, alarms and comparisons.
+//! The replicated state of the cluster itself: its members, its alarms, and the *comparison* of the
+//! members' hashes, which finds corrupt stores. Each change is also written to the store's
+//! metadata.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +23,7 @@ pub(in crate::replica) struct Cluster {
     pub own: ClusterState,
     /// Counts changes of the members: of the list, of attributes and of the configuration.
     pub members_changed: u64,
+    /// What each member has published about itself. A member that is missing has not started yet.
     attributes: BTreeMap<NodeId, Attributes>,
     list: Option<MemberList>,
 }
@@ -84,8 +87,9 @@ impl Cluster {
         change: MembershipChange,
         learners_max: usize,
     ) -> Result<(), MembershipRefusal> {
-        // Older programs must compute the same list, so this applies only once no older program is
-        // left.
+        // A forced member is to be the only one, although its log may have its own removal. Older
+        // programs do not take that removal back, and all members must compute the same list. So
+        // this applies only once no older program is left.
         if let (MembershipAction::Retain(id), Some(list)) = (&change.action, &mut self.list)
             && let Some(member) = change.founders.get(id)
             && self.own.level >= Level::CALLERS
@@ -115,8 +119,8 @@ impl Cluster {
         }
     }
 
-    /// Raises or lowers an alarm, or continues a comparison, by the entry at `point`. An entry
-    /// whose change does not count only stores them again.
+    /// Raises or lowers an alarm, or continues a comparison, by the entry at `point`. `change` is
+    /// `None` if the entry does not count. Then the state is only stored again.
     pub fn change<K: Kv>(
         &mut self,
         store: &mut Store<K>,
@@ -126,6 +130,7 @@ impl Cluster {
     ) {
         let revision = store.revision();
         let compacted = store.compacted();
+        // The comparison that begins here, if the entry requests one.
         let now = || Comparison { at: point.index, revision, compacted, hashes: BTreeMap::new() };
         if let Some(change) = change {
             self.own.change(change, origin, &point.configuration.voters, now);
@@ -133,7 +138,8 @@ impl Cluster {
         self.store_own(store);
     }
 
-    /// Continues a comparison of a divided keyspace.
+    /// Adds the sums of the member `origin` to the comparison of a divided keyspace that the entry
+    /// `at` has requested. Each sum comes with the rank of its shard.
     pub fn compare_shards<K: Kv>(
         &mut self,
         store: &mut Store<K>,
@@ -146,6 +152,7 @@ impl Cluster {
             && let Some(comparison) = &mut self.own.comparison
             && comparison.at == at
         {
+            // The hash is a placeholder, which only shows that this member has answered.
             comparison.hashes.insert(origin, 0);
             self.own.raise_corrupt(shards.add(origin, sums));
             store.set_meta(META_COMPARISON, Some(shards.to_bytes()));
@@ -153,6 +160,7 @@ impl Cluster {
         }
     }
 
+    /// Stores the alarms and the comparison.
     fn store_own<K: Kv>(&mut self, store: &mut Store<K>) {
         // A removed member may raise its alarm again before it ends. Older programs keep that
         // alarm, and all replicas must have the same.

@@ -1,4 +1,4 @@
-//! The keys that this member's store has, and how far.
+//! The keys that this member's store has, and up to which revision it has them.
 //!
 //! - A *held* span has all versions up to the applied entry. Only such spans are read and applied,
 //!   and they consist of whole shards.
@@ -23,13 +23,15 @@ use crate::shard_map::{ShardMap, SpanSet};
 #[derive(Default)]
 pub(in crate::replica) struct Holdings {
     held: SpanSet,
-    /// Disjoint spans. A span may reach over several shards, and a shard may have several spans.
+    /// Disjoint spans, each with the point up to which it has been copied. A span may reach over
+    /// several shards, and a shard may have several spans.
     partial: Vec<(Span, CopyCursor)>,
     dropped: SpanSet,
-    /// The dropped spans that are being cleared.
+    /// The dropped spans that are being cleared, and how far that has got.
     clearing: Option<(SpanSet, ClearCursor)>,
     pub persisted: PersistedKeys,
-    /// Counts for the pages of lists. They are valid for as long as the same keys are held.
+    /// Cached numbers of keys, for the pages of range requests. They are valid for as long as the
+    /// same keys are held.
     pub counts: Arc<CountCache>,
 }
 
@@ -45,6 +47,7 @@ pub(in crate::replica) struct PersistedKeys {
 impl Holdings {
     /// Reads the holdings of a store that is durable up to this entry.
     pub fn load<K: Kv>(&mut self, store: &Store<K>, index: Index) -> Result<(), StoreError> {
+        // A member of an undivided keyspace holds all keys, and has stored no such record.
         self.held = decode_stored(store.meta(META_HELD)?, "held keys")?.unwrap_or_else(SpanSet::all);
         let (partial, dropped) =
             decode_stored(store.meta(META_UNHELD)?, "partial spans")?.unwrap_or_default();
@@ -82,6 +85,8 @@ impl Holdings {
         let gained = held.without(&self.held);
         assert!(gained.spans().is_empty(), "expected to gain keys only by a copy, found {gained:?}");
 
+        // All keys that are no longer held become partial. Then those outside the member's own
+        // shards are dropped.
         self.add_partial(&self.held.without(&held), store.revision());
         self.set_held(store, held);
         self.drop_partial(store, &SpanSet::all().without(&own().collect()));
@@ -125,7 +130,7 @@ impl Holdings {
         self.drop_partial(store, &keys);
     }
 
-    /// Holds a span of which the store has nothing, as one without keys and history.
+    /// Begins to hold a span of which the store has nothing. The span has no keys and no history.
     pub fn hold_empty<K: Kv>(&mut self, store: &mut Store<K>, span: &Span) -> Result<(), StoreError> {
         let held = self.held.within(span);
         assert!(held.spans().is_empty(), "expected no held keys in {span:?}, found {held:?}");
@@ -138,7 +143,7 @@ impl Holdings {
         Ok(())
     }
 
-    /// Removes some dropped keys.
+    /// Removes some dropped keys from the store. `changes` bounds the work of the step.
     pub fn clear_step<K: Kv>(&mut self, store: &mut Store<K>, changes: usize) -> Result<Sweep, StoreError> {
         let (keys, cursor) =
             self.clearing.get_or_insert_with(|| (self.dropped.clone(), ClearCursor::default()));

@@ -2,7 +2,8 @@
 //!
 //! Every member sees every put, so it can keep a few spans around the keys of a lease. A request
 //! about these keys then needs only the shards of those spans. The spans are in memory. For a lease
-//! that is older than the process, or than its last snapshot, the first request reads all shards.
+//! that is older than the process, or than the last snapshot that it has installed, the first
+//! request reads all shards.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +22,12 @@ const BOUND_BYTES_MAX: usize = 256;
 #[derive(Default)]
 pub(in crate::replica) struct LeaseSpans(BTreeMap<LeaseId, Known>);
 
+/// What is known about the keys of one lease.
 struct Known {
+    /// Spans around the keys that were noted. They may have other keys too.
     keys: SpanSet,
-    /// The entry from which on puts were noted, while the earlier ones are not known.
+    /// `None` if `keys` has all keys of the lease. Otherwise only the puts after this entry were
+    /// noted.
     since: Option<Index>,
 }
 
@@ -85,14 +89,16 @@ impl LeaseSpans {
         }
     }
 
-    /// The spans that have all keys of a lease which exists. `None` if they are not known. Then the
-    /// puts after the entry `applied` are noted, for [`LeaseSpans::learn`].
+    /// The spans that have all keys of an existing lease; `None` if they are not known. In that
+    /// case the puts after the entry `applied` are noted from now on, so that [`LeaseSpans::learn`]
+    /// can complete the spans.
     pub fn spans(&mut self, lease: LeaseId, applied: Index) -> Option<&SpanSet> {
         let known = self.0.entry(lease).or_insert(Known { keys: SpanSet::default(), since: Some(applied) });
         known.since.is_none().then_some(&known.keys)
     }
 
-    /// Takes all keys that a lease had at the entry `read_at`.
+    /// Completes the spans of a lease with all keys that it had at the entry `read_at`. A read from
+    /// before the noting began is ignored, because puts between the two would be missing.
     pub fn learn<'k>(&mut self, lease: LeaseId, read_at: Index, keys: impl Iterator<Item = &'k Bytes>) {
         if let Some(known) = self.0.get_mut(&lease)
             && known.since.is_some_and(|since| since <= read_at)

@@ -1,5 +1,10 @@
 //! What the entries of a [move](crate::moving) do to the state.
 //!
+//! A copy of the source begins with its *base*: the versions up to the source's compacted revision,
+//! which arrive in pages. After that, each revision of the source is *mirrored* by an entry with
+//! its operation. A cluster that leads in its source's place retains the history that the source
+//! lacks, as the *way back*.
+//!
 //! Pages and revisions have numbers. One that was applied already does nothing, so the leader may
 //! repeat any proposal whose result it does not know.
 
@@ -25,6 +30,7 @@ use crate::node::{Done, Node, Refusal, Reply};
 use crate::replica::batch::{AbandonedRange, Batch};
 use crate::replica::failure::{Damaged, expect_engine, unless_damaged};
 
+/// The reply to a step that no longer fits the state of the move.
 const OUTDATED: Reply = Reply::Refused(Refusal::Moving);
 /// The reply to a page or a revision whose predecessor was lost on its way to the log.
 const TOO_EARLY: Reply = Reply::Refused(Refusal::Overloaded);
@@ -41,9 +47,10 @@ impl<K: Kv> State<K> {
         match change {
             Change::Store(_) | Change::Guarded(..) | Change::LeaseCheckpoint(_) => !moving.takes_changes(),
             Change::Users(_, change) => !matches!(change, UserChange::Login { .. }),
-            // Shards skip revisions.
+            // A divided keyspace skips revisions, but both clusters need the same ones.
             Change::Shards(..) => true,
-            // The base grows without new revisions, so sound replicas would seem to differ.
+            // A base grows without new revisions, so sound replicas would seem to differ until it
+            // is complete.
             Change::Cluster(_, MemberChange::Compare) => self.moving.next_page.is_some(),
             _ => false,
         }
@@ -56,6 +63,7 @@ impl<K: Kv> State<K> {
         }
     }
 
+    /// Applies a step of a move, or refuses it if the state has gone on since it was proposed.
     pub(super) fn change_move(
         &mut self,
         envelope: &Envelope,
@@ -68,6 +76,7 @@ impl<K: Kv> State<K> {
             Step::Overtaken { compacted } if self.store.revision() >= *compacted => OUTDATED,
             Step::Fence(true) if self.map.is_divided() => OUTDATED,
             &Step::Saved(revision) if revision != self.store.revision() => OUTDATED,
+            // Only a standby that renews its witness names a `least` revision.
             &Step::Witness { revision, least, holds_history } => {
                 let standby = change.standby.expect("only a standby's witness is accepted");
                 self.leave_witness(Witness { standby, revision, holds_history, is_renewed: least.is_some() })
@@ -87,6 +96,7 @@ impl<K: Kv> State<K> {
         };
         self.sessions.record(envelope);
 
+        // This comes last, because it makes the state durable, including the session table.
         if let (Step::Begin { compacted, .. }, Reply::Completed) = (&change.step, &reply) {
             self.empty_store(*compacted, batch);
         }
@@ -110,7 +120,9 @@ impl<K: Kv> State<K> {
         batch.has_emptied_store = true;
     }
 
+    /// Adds or renews a witness.
     fn leave_witness(&mut self, witness: Witness) -> Reply {
+        // A later witness releases retained history, which then has to be swept.
         self.compacting |= self.store.is_sweep_held();
         expect_engine(witness::leave(&mut self.store, witness));
         Reply::Completed
@@ -124,8 +136,8 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Lets the sweep pass the standbys if the store needs the room. The leader's entry for that is
-    /// refused while a member runs 0.1.4.
+    /// Stops retaining history for standbys at this member, if its store needs the room. The leader
+    /// has an entry for that, `Step::Lapse`, but it is refused while a member runs 0.1.4.
     pub(super) fn drop_holds_without_room(&mut self) {
         let size_bytes = self.usage().bytes;
         let room =
@@ -135,7 +147,9 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// A copy replaces nothing of this cluster's own, and no revision gets other content.
+    /// Whether a new copy may begin at the revision `compacted`. The first copy must replace no
+    /// data of this cluster's own. A later one must begin beyond the revisions of a whole copy, so
+    /// that no revision gets other content.
     fn may_start_over(&self, compacted: Revision) -> bool {
         let revision = self.store.revision();
         let is_idle = self.moving.phase == Phase::Idle;
@@ -145,6 +159,7 @@ impl<K: Kv> State<K> {
         (least..REVISION_MAX).contains(&compacted) && (is_unused || !is_idle)
     }
 
+    /// Adds a page to the base, if it is the next one. An empty page ends the base.
     fn add_base(&mut self, page: u32, changes: &[KeyChange]) -> Result<Reply, Damaged> {
         match self.moving.next_page {
             Some(next) if page > next => return Ok(TOO_EARLY),
@@ -152,6 +167,7 @@ impl<K: Kv> State<K> {
             _ => return Ok(Reply::Completed),
         }
 
+        // A change without a key is no version. A restore has raised the source's revision with it.
         let (marks, versions): (Vec<_>, Vec<_>) =
             changes.iter().cloned().partition(|change| change.kv.key.is_empty());
         match self.store.add_base(&versions) {
@@ -163,18 +179,22 @@ impl<K: Kv> State<K> {
 
         let mut moving = MoveState::clone(&self.moving);
         moving.next_page = (!changes.is_empty()).then_some(page + 1);
+        // The saved copy stops counting once the new base is complete.
         moving.proofs.saved = moving.saved_revision();
         moving.marks.extend(marks);
         self.store_move(moving);
         Ok(Reply::Completed)
     }
 
+    /// Repeats the other cluster's operation that has led to `revision`, or its compaction at
+    /// `revision`.
     fn mirror(
         &mut self,
         revision: Revision,
         operation: &Operation,
         batch: &mut Batch,
     ) -> Result<Reply, Damaged> {
+        // The revision that has been mirrored already, and the highest one that can come next.
         let (done, reachable) = match operation {
             Operation::Compact { .. } => (self.store.compacted(), self.store.revision()),
             _ => (self.store.revision(), self.store.revision() + 1),
@@ -185,6 +205,7 @@ impl<K: Kv> State<K> {
         if revision > reachable {
             return Ok(TOO_EARLY);
         }
+        // A key may name a lease that has not been copied yet.
         for id in leases_of(operation) {
             if !expect_engine(self.store.has_lease(id)) {
                 self.set_lease(id, Some(UNKNOWN_TTL), batch);
@@ -194,6 +215,7 @@ impl<K: Kv> State<K> {
         Ok(self.note_effects(operation, done, batch))
     }
 
+    /// Applies a step that changes the state of the move, the users or the leases.
     fn change_records(
         &mut self,
         MoveChange { epoch, standby, step }: MoveChange,
@@ -221,6 +243,7 @@ impl<K: Kv> State<K> {
                 moving.marks = Vec::new();
                 moving.enter(Phase::Copying, revision, "");
             }
+            // The steps of these three arms have been handled before, or never enter the log.
             Step::Base { .. } | Step::Mirror { .. } | Step::Users(_) => {}
             Step::Witness { .. } | Step::AskWitness | Step::AskHistory(_) | Step::Lapse { .. } => {}
             Step::HoldWayBack(_) => {}
@@ -239,7 +262,7 @@ impl<K: Kv> State<K> {
                 self.set_lease(id, Some(ttl_seconds), batch);
                 moving.grants.add(id);
             }
-            // Patroni fails if the term of a cluster goes down.
+            // Patroni, a client, fails if the term of a cluster goes down.
             Step::Identify { cluster_id, term } => {
                 moving.cluster_id = cluster_id;
                 moving.term = term.max(moving.term);
@@ -277,6 +300,8 @@ impl<K: Kv> State<K> {
                 moving.fences.retain(|_, fence| !fence.is_raised);
                 set_fence(&mut moving, standby, Fence { epoch, is_raised: true });
             }
+            // A forced switch skips and compacts revisions, so that clients do not keep what the
+            // other cluster has told them. The watches of all keys end.
             Step::Force { skipped } | Step::ForceStale { skipped } | Step::Revert { skipped, .. } => {
                 if let Err(error) = self.store.bump_revision(skipped) {
                     return Reply::Applied { revision, outcome: Err(error) };
@@ -296,7 +321,8 @@ impl<K: Kv> State<K> {
         self.release_way_back(moving.phase);
         let has_new_fence = moving.is_fenced() != self.moving.is_fenced();
         if moving.handovers != self.moving.handovers || has_new_fence {
-            // The source may be restored from a snapshot of this cluster, which has this revision.
+            // The source may be restored from a snapshot of this cluster, and would then have this
+            // cluster's revision of the users.
             moving.users_revision = moving.users_revision.min(self.auth.version().revision);
             self.restart_leases(batch);
         }
@@ -315,6 +341,7 @@ impl<K: Kv> State<K> {
         }
     }
 
+    /// Calls [`State::set_lease`] for each lease whose id is not among the `skipped` ones.
     fn set_leases(&mut self, leases: Vec<(LeaseId, Option<i64>)>, skipped: &[LeaseId], batch: &mut Batch) {
         for (id, ttl_seconds) in leases {
             if !skipped.contains(&id) {
@@ -323,6 +350,7 @@ impl<K: Kv> State<K> {
         }
     }
 
+    /// Gives a lease this time to live, or removes it for `None`, and tells the node.
     fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>, batch: &mut Batch) {
         expect_engine(self.store.set_lease(id, ttl_seconds));
         batch.applied.leases.push((id, ttl_seconds.map(seconds)));
@@ -332,6 +360,7 @@ impl<K: Kv> State<K> {
 
     fn store_move(&mut self, moving: MoveState) {
         self.store.set_meta(META_MOVE, Some(moving.to_bytes()));
+        // The proofs and the grants are stored apart, so that 0.1.4 still opens the store.
         if moving.proofs != self.moving.proofs {
             let proofs = Some(moving.proofs).filter(|proofs| *proofs != Proofs::default());
             self.store.set_meta(META_PROOFS, proofs.map(|proofs| proofs.to_bytes()));

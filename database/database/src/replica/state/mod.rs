@@ -1,7 +1,7 @@
 //! The state of a replica that is in its store, and its configuration.
 //!
-//! The fields beside the store are decoded copies of its [`metadata`]. [`changes`]
-//! has what each entry does to them, with [`shards`] for the shard map and [`mirror`] for a move.
+//! Many of the fields beside the store are decoded copies of its [`metadata`]. [`changes`] has what
+//! each entry does to them, with [`shards`] for the shard map and [`mirror`] for a move.
 
 mod changes;
 mod cluster;
@@ -49,23 +49,32 @@ pub(super) struct State<K: Kv> {
     pub auth: AuthState,
     pub cluster: Cluster,
     pub map: ShardMap,
+    /// The steps that operators allow the planner to take.
     pub auto: AutoMode,
     pub intents: Intents,
+    /// The keys that this member has.
     pub holdings: Holdings,
+    /// The state of a live migration or a standby.
     pub moving: Arc<MoveState>,
-    /// Whether a move has replaced the store since the last chunk of a snapshot.
+    /// Whether a move has replaced the store since the last chunk of a snapshot arrived. The chunks
+    /// so far are of no use then.
     pub was_emptied: bool,
-    /// Kept in memory only, so it is empty after a start or a snapshot.
+    /// Where the keys of each lease can be. It is kept in memory only, so it is empty after a start
+    /// or a snapshot.
     pub lease_spans: LeaseSpans,
     /// Whether the store may have something to sweep.
     pub compacting: bool,
-    /// Whether damage has kept this member from taking up a shard that was given up.
+    /// Whether damage has kept this member from beginning anew with a shard that an operator has
+    /// given up. No entry is applied until [`State::hold_abandoned`] has succeeded.
     pub owes_abandoned: bool,
+    /// What the entries did that a crash would make this member apply again.
     pub outcomes: FirstOutcomes,
     pub tally: Tally,
-    /// The node's boot number. Clients wait for the proposals of this boot.
+    /// The node's boot number, or 0 until the node has told it. Clients wait for the proposals of
+    /// this boot.
     pub boot: u64,
-    /// The sum of the node's ticks. It stands still while the keyspace is whole.
+    /// The replica's clock, which is the sum of the node's ticks. It stands still while the
+    /// keyspace is whole.
     pub now: Duration,
     /// The leader that the node knew at the last tick.
     pub leader: Option<NodeId>,
@@ -102,6 +111,8 @@ impl<K: Kv> State<K> {
         };
 
         state.load()?;
+        // A crash may have interrupted the work on a shard that was given up at the newest
+        // revision.
         if state.abandoned()?.iter().any(|(_, at)| *at == state.store.revision()) {
             state.hold_abandoned();
             state.flush();
@@ -126,7 +137,7 @@ impl<K: Kv> State<K> {
 
         self.cluster.load(&self.store)?;
         self.sessions = decode_stored(self.store.meta(META_SESSIONS)?, "sessions")?.unwrap_or_default();
-        // The node has a boot number, unless it is just starting.
+        // A planted bug. It spares the load at a start, when there is no boot number yet.
         let keeps_users = self.config.flaws.snapshot_keeps_users && self.boot > 0;
         if !keeps_users {
             self.auth = AuthState::load(self.store.meta(META_STATE)?)?;
@@ -137,6 +148,7 @@ impl<K: Kv> State<K> {
         self.moving = Arc::new(MoveState::load(|name| self.store.meta(name))?);
         self.lease_spans = LeaseSpans::default();
 
+        // Backups and standbys make the store retain compacted history.
         hold_history(&mut self.store)?;
         witness::hold_history(&mut self.store)?;
         self.holdings.load(&self.store, self.point.index)
@@ -148,7 +160,9 @@ impl<K: Kv> State<K> {
         expect_engine(self.store.flush());
     }
 
+    /// Adds the last applied entry and the sessions to the store's next flush.
     fn record_position(&mut self) {
+        // The store has not counted the entries that had no operation for it.
         if self.store.applied_index() < self.point.index.0 {
             self.store.skip(self.point.index.0);
         }
@@ -171,7 +185,7 @@ impl<K: Kv> State<K> {
         Ok(leases.into_iter().map(|(id, ttl)| (id, seconds(ttl))).collect())
     }
 
-    /// The checkpoints that the store has, for a node that knows none.
+    /// The remaining times that the store has recorded for leases, for a node that knows none.
     pub fn recorded_leases(&self) -> Applied {
         let recorded = expect_engine(self.store.resident_view().lease_checkpoints()).into_iter();
         let checkpoints = recorded.map(|(id, remaining)| (id, Some(seconds(remaining)))).collect();
@@ -195,6 +209,7 @@ impl<K: Kv> State<K> {
         Quota { limit_bytes: self.config.quota_bytes_max, flaw: self.config.maintenance_flaw }
     }
 
+    /// The size of the store as the quota counts it.
     pub fn usage(&self) -> Usage {
         let counts_dead_data = self.config.maintenance_flaw == Some(MaintenanceFlaw::DeadDataCounts);
         let bytes = if counts_dead_data { self.store.size_bytes() } else { self.store.quota_bytes() };
@@ -203,6 +218,7 @@ impl<K: Kv> State<K> {
     }
 }
 
+/// A time to live in seconds as a duration, within the bounds for a lease.
 fn seconds(ttl: i64) -> Duration {
     Duration::from_secs(ttl.clamp(0, LEASE_SECONDS_MAX).unsigned_abs())
 }

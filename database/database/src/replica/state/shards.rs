@@ -37,7 +37,7 @@ impl<K: Kv> State<K> {
         self.config.sharding.flaw == Some(flaw)
     }
 
-    /// When a request fails that makes no progress from now on.
+    /// The time at which a request fails if it makes no progress from now on.
     pub fn patience_ends(&self) -> Duration {
         self.now + self.config.sharding.patience
     }
@@ -63,8 +63,9 @@ impl<K: Kv> State<K> {
         self.quota().stops_copies(self.usage().bytes) || self.disk.is_full()
     }
 
-    /// The most bytes that the disk allows the store, if that is below the quota. On a full disk it
-    /// is less than the store has, by what the disk lacks.
+    /// The most bytes that the disk allows the store. On a full disk it is less than the store has,
+    /// by what the disk lacks. `None` if the disk has not been measured, or the quota is the lower
+    /// bound.
     pub fn room_bytes(&self) -> Option<u64> {
         if self.disk.size_bytes == 0 {
             return None;
@@ -89,7 +90,9 @@ impl<K: Kv> State<K> {
         self.map.divided.is_some_and(|divided| divided <= index)
     }
 
-    /// Follows a snapshot of the shared state, which has left the keys at the revision `seen`.
+    /// Updates the holdings after a snapshot of the shared state. The keys are still at the
+    /// revision `seen`, so they need a copy of the later changes. Ranges that were given up since
+    /// are dropped.
     pub fn fall_behind(&mut self, seen: Revision) -> Result<(), StoreError> {
         if self.has(ShardFlaw::ReturnKeepsShards) {
             let held = self.holdings.held().clone();
@@ -110,8 +113,10 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Begins a comparison of the shards along with one of the stores. Returns the change, unless
-    /// it is the hash of a store that may have only a part of the keys.
+    /// Adapts a change to a divided keyspace, whose members compare shards instead of whole stores.
+    /// A request for a comparison also begins one of the shards. The hash of a whole store yields
+    /// `None`, because that store may have only a part of the keys. Any other change is returned as
+    /// it is.
     pub(super) fn screen_comparison(&mut self, change: MemberChange) -> Option<MemberChange> {
         if !self.map.is_divided() {
             return Some(change);
@@ -138,6 +143,7 @@ impl<K: Kv> State<K> {
 
     pub(super) fn change_shards(&mut self, index: Index, change: ShardChange, batch: &mut Batch) -> Reply {
         let before = self.map.positions();
+        // These are taken before the change, so that the parts of a split shard can be pinned too.
         let pinned = self.intents.pinned_spans(&self.map);
         if let Err(error) = self.map.change(index, change.clone(), &self.members()) {
             return Reply::ShardError(error);
@@ -186,13 +192,13 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Begins a range anew without keys.
+    /// Gives up the keys of a range, and begins it anew without any.
     fn abandon(&mut self, span: &Span) {
         self.holdings.abandon(&mut self.store, span);
 
         let before = self.store.revision();
         // A watch that has seen all revisions so far continues at the next one, which must be
-        // compacted.
+        // compacted. So the revision rises by two, and all history before it is compacted.
         expect_engine(self.store.bump_revision(2));
         let compacted = self.store.compacted();
         assert!(compacted > before + 1, "expected a compaction beyond {before} + 1, found {compacted}");
@@ -205,9 +211,10 @@ impl<K: Kv> State<K> {
         self.hold_abandoned();
     }
 
-    /// Takes up this member's shards that were given up at the newest revision. Clearing their old
-    /// keys flushes, so a crash can interrupt this after the entry counts as applied.
-    /// So can damage, and then the next entry waits until this has succeeded.
+    /// Clears this member's shards that were given up at the newest revision, and begins to hold
+    /// them as empty ones. Clearing flushes, so a crash can interrupt this after the entry counts
+    /// as applied, and a start calls it again. Damage can interrupt it too, and then the next entry
+    /// waits until this has succeeded.
     pub fn hold_abandoned(&mut self) {
         self.owes_abandoned = unless_damaged(self.try_hold_abandoned()).is_err();
     }
@@ -218,6 +225,7 @@ impl<K: Kv> State<K> {
         for (span, _) in expect_engine(self.abandoned()).into_iter().filter(|(_, at)| *at == revision) {
             let is_own =
                 self.map.shards[self.map.ranks(&span)].iter().all(|shard| shard.replicas.contains(&me));
+            // If the member holds keys of the span, an earlier call has done the work.
             if is_own && self.holdings.held().within(&span).spans().is_empty() {
                 self.holdings.abandon(&mut self.store, &span);
                 while self.holdings.is_dropped(&span) {
@@ -230,6 +238,8 @@ impl<K: Kv> State<K> {
         Ok(())
     }
 
+    /// Stores the changed map, and gives up the shards that it has taken from this member. `before`
+    /// is from the map before the change.
     fn store_map(&mut self, before: Positions) {
         if !self.config.flaws.apply_again_after_restart {
             self.map.assert_follows(before);

@@ -1,11 +1,13 @@
 //! Feeds the local watches that are behind from the store's history.
 //!
-//! A page of history is read once for all watches that need it. Every other page is that of the
-//! watch which is furthest behind, so it reaches the others and joins them. The remaining pages are
-//! for the watch that has waited longest, so an old watch cannot hold back a recent one.
+//! A page of history is read once for all watches that need it. Every second page is for the watch
+//! that is furthest behind, so that it reaches the others and then shares their pages. The
+//! remaining pages are for the watch that has waited longest, so an old watch cannot hold back a
+//! recent one.
 //!
-//! A page fails if one of its keys is damaged or deferred. Then its watches are divided into
-//! halves, until only those of that key are left.
+//! A page fails if one of its keys is damaged, or has *deferred* events: those of a range
+//! tombstone, which are not in the history yet. Then its watches are divided into halves, until
+//! only those of that key are left.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +30,7 @@ impl Hub {
         let revision = history.revision();
         let compacted = history.compacted();
         let streams: BTreeSet<_> = self.behind.iter().map(|key| key.stream).collect();
+        // These watches need no page: they have all events, or their next ones are compacted.
         for (key, next) in self.ready().map(|(key, watch)| (key, watch.next)).collect::<Vec<_>>() {
             if next > revision {
                 self.advance(key, next, revision);
@@ -47,6 +50,7 @@ impl Hub {
     fn read_pages(&mut self, history: &impl History, mut pages: usize, out: &mut HubOutput) -> bool {
         // The watches whose next events are not in the history yet.
         let mut stalled = BTreeSet::new();
+        // The parts of groups whose page has failed. They are tried before any new group.
         let mut halves = Vec::new();
         while let Some(Group { from, keys }) = halves.pop().or_else(|| self.next_group(&stalled)) {
             if pages == 0 {
@@ -54,6 +58,7 @@ impl Hub {
             }
             match self.read_page(history, from, &keys, out) {
                 Ok(true) => pages -= 1,
+                // The page is not in the history yet, and dividing the group would help none of it.
                 Ok(false) if self.wait_alike(&keys, from) => stalled.extend(keys),
                 Err(error) if keys.len() == 1 => self.cancel(keys[0], error, history.revision(), out),
                 Ok(false) | Err(_) => halves.extend(self.halve(Group { from, keys })),
@@ -62,7 +67,7 @@ impl Hub {
         false
     }
 
-    /// Divides those watches of a group that need the very beginning of its page.
+    /// Divides a group in two, keeping only the watches that need the very beginning of its page.
     fn halve(&self, Group { from, mut keys }: Group) -> Vec<Group> {
         keys.retain(|key| self.watch(*key).is_some_and(|watch| watch.next == from));
         keys.sort_by_cached_key(|key| self.watch(*key).map(|watch| (watch.deferred, &watch.range.key)));
@@ -90,6 +95,8 @@ impl Hub {
     /// The first revision of the next page, and the watches that it may reach.
     fn next_group(&self, stalled: &BTreeSet<WatchKey>) -> Option<Group> {
         let ready: Vec<_> = self.ready().filter(|(key, _)| !stalled.contains(key)).collect();
+        // For an even page all turns are equal, so the watch that is furthest behind wins. For an
+        // odd page, the one that has waited longest does.
         let turn = |watch: &Watch| if self.pages.is_multiple_of(2) { 0 } else { watch.waits_since };
         let (_, from) = ready.iter().map(|(_, watch)| (turn(watch), watch.next)).min()?;
         let reach = from..from + HistoryLimits::default().changes_max as Revision;
@@ -127,7 +134,8 @@ impl Hub {
         Ok(true)
     }
 
-    /// Notes that a watch has all events before `next`.
+    /// Notes that a watch has all events before `next`. It is synced if that is beyond the store's
+    /// `revision`.
     fn advance(&mut self, key: WatchKey, next: Revision, revision: Revision) {
         let pages = self.pages;
         let Some(watch) = self.watch_mut(key) else { return };

@@ -1,4 +1,9 @@
 //! All watches of one replica.
+//!
+//! The replica passes on the controls of clients and the events of each new revision. This file
+//! sends these events to the synced local watches. `catch_up.rs` feeds the local watches that are
+//! behind, and `remote.rs` has the watches of keys that other members hold. The [parent
+//! module](super) defines these terms.
 
 mod catch_up;
 mod remote;
@@ -30,7 +35,8 @@ pub struct Hub {
     index: WatchIndex<WatchKey>,
     /// The local watches that have to read history.
     behind: BTreeSet<WatchKey>,
-    /// The number of pages of history that have been read for them.
+    /// The number of pages of history that have been read for them. It serves as a clock for their
+    /// turns.
     pages: u64,
     remote: Remote,
 }
@@ -66,7 +72,7 @@ struct Stream {
 }
 
 impl Stream {
-    /// The start revision of a watch, or the highest one of all watches.
+    /// The start revision of the watch `id`, or for `None` the highest one of all watches.
     fn latest_start(&self, id: Option<WatchId>, remote: &Remote) -> Revision {
         let ids = id.map_or(WatchId::MIN..=WatchId::MAX, |id| id..=id);
         let local = self.watches.range(ids.clone()).map(|(_, watch)| watch.start);
@@ -78,8 +84,9 @@ impl Stream {
 /// The outputs with events that a client has not taken.
 #[derive(Clone, Debug, Default)]
 struct Untaken {
-    /// The size of each, the oldest first.
+    /// The bytes of each, the oldest first.
     outputs: VecDeque<usize>,
+    /// The sum of `outputs`.
     bytes: usize,
 }
 
@@ -208,7 +215,9 @@ impl Hub {
     }
 
     /// Sends the events of a run of whole revisions to the watches that are `chosen`. Returns those
-    /// whose clients have no room for them. Without a `header`, an output names its last revision.
+    /// whose clients have no room for them. Each output names the revision `header`, or else that
+    /// of its last event. A stream that gets events reports no progress below `revision`
+    /// afterwards.
     fn deliver(
         &mut self,
         events: &[Event],
@@ -272,7 +281,8 @@ impl Hub {
         }
     }
 
-    /// Lets a watch read history from a revision on. Returns it unless it was behind before.
+    /// Lets a watch read history from a revision on. Returns the watch, unless it was behind
+    /// already.
     fn fall_behind(&mut self, key: WatchKey, from: Revision) -> Option<&mut Watch> {
         let was_synced = self.behind.insert(key);
         if !was_synced {
@@ -319,6 +329,8 @@ impl Hub {
 
         // As in etcd, where -1 is the compacted revision until the first compaction.
         let compacted = if history.compacted() == 0 { -1 } else { history.compacted() };
+        // Only a negative start is refused here. A local watch with a compacted start is canceled
+        // when it tries to catch up.
         if start_revision < compacted.min(0) {
             out.push(key.canceled(revision, WatchEnd::Compacted(compacted)));
             return;
@@ -371,6 +383,7 @@ impl Hub {
             }
             match self.remote.progress(state, id, revision).filter(|reached| *reached >= start) {
                 Some(revision) => out.push((stream, WatchOutput::Progress { id, revision })),
+                // Some remote watch is too far behind, so the request stays open.
                 None => {
                     state.progress_asked.insert(id);
                 }
@@ -400,8 +413,8 @@ impl Hub {
     }
 }
 
-/// The events for the watches of one range. A hundred watches that want the same events cost a
-/// hundred references.
+/// The lists of events that have been made for the watches of one range. Watches that want the same
+/// events share one list.
 type SharedEvents = BTreeMap<Selection, Arc<[Event]>>;
 
 /// What decides which events of its range a watch gets.
@@ -414,7 +427,8 @@ struct Selection {
 }
 
 impl Watch {
-    /// Those events of its range that it wants and lacks.
+    /// The events among `matched` that this watch wants and lacks. The list is taken from `shared`,
+    /// or added to it.
     fn share_of(&self, matched: &[&Event], shared: &mut SharedEvents) -> Arc<[Event]> {
         let lacked = self.lacked(matched);
         let wanted = || lacked.iter().copied().filter(|event| self.wants(event)).cloned().collect();
@@ -422,6 +436,7 @@ impl Watch {
         Arc::clone(shared.entry(selection).or_insert_with(wanted))
     }
 
+    /// The events among `matched` from this watch's next revision on.
     fn lacked<'m, 'e>(&self, matched: &'m [&'e Event]) -> &'m [&'e Event] {
         &matched[matched.partition_point(|event| event.kv.mod_revision < self.next)..]
     }

@@ -1,4 +1,4 @@
-//! The watches of keys that this member does not all hold.
+//! The remote watches: those with some key that this member does not hold.
 //!
 //! The member applies every entry, so it knows which revisions may have changed a watch's keys:
 //! they *touch* it. A remote watch is synced until it is touched. Then it is *due*, and the replica
@@ -31,7 +31,8 @@ pub(super) struct Remote {
     synced: BTreeSet<Serial>,
     /// The watches that have become due since [`Hub::take_due`].
     due: Vec<Serial>,
-    /// The last revision that has touched all watches.
+    /// The last revision that has touched all watches. Those that were due then do not have it in
+    /// their own `touched`.
     all_touched: Revision,
 }
 
@@ -71,6 +72,7 @@ impl Remote {
         self.watches.len() - self.synced.len()
     }
 
+    /// Whether this member holds all keys of a range, so that a watch of it can be local.
     pub fn holds(&self, range: &KeyRange) -> bool {
         self.held.as_ref().is_none_or(|held| held.covers(&range.span()))
     }
@@ -88,7 +90,9 @@ impl Remote {
         self.watches.entry(serial).and_modify(|remote| remote.progress_min = revision);
     }
 
-    /// The progress of a watch or a stream, unless remote watches are too far behind.
+    /// The revision up to which the watch `id`, or else the whole stream, has all its events. The
+    /// local and the synced watches have them up to `revision`. `None` if a remote watch has not
+    /// reached the least revision that may be reported.
     pub fn progress(&self, stream: &Stream, id: Option<WatchId>, revision: Revision) -> Option<Revision> {
         let behind =
             |serial: &Serial| if self.synced.contains(serial) { None } else { self.watches.get(serial) };
@@ -114,8 +118,8 @@ impl Remote {
 }
 
 impl Hub {
-    /// Follows the keys that this member holds at `revision`. The synced local watches have been
-    /// given the events up to `published`.
+    /// Makes watches remote or local, to fit the keys that this member holds at `revision`. The
+    /// synced local watches have been given the events up to `published`.
     pub(crate) fn hold(&mut self, held: &SpanSet, published: Revision, revision: Revision) {
         if self.remote.held.as_ref() == Some(held) {
             return;
@@ -163,8 +167,8 @@ impl Hub {
         }
     }
 
-    /// The watches that have become due. The caller has to feed them until they are dropped from
-    /// its set by [`Hub::feed`].
+    /// The watches that have become due. The caller has to fetch their events and pass them to
+    /// [`Hub::feed`], until that removes them from the caller's set.
     pub(crate) fn take_due(&mut self) -> Vec<Serial> {
         std::mem::take(&mut self.remote.due)
     }
@@ -176,7 +180,9 @@ impl Hub {
     }
 
     /// Sends fetched events to the watches of a set, and drops those from it that are not due any
-    /// more. The run must not begin after the first revision that one of them lacks.
+    /// more. It also drops those whose clients have no room, which become due again later. The run
+    /// must not begin after the first revision that one of them lacks. `revision` is the store's
+    /// newest one.
     pub(crate) fn feed(
         &mut self,
         watches: &mut BTreeSet<Serial>,
@@ -250,6 +256,8 @@ impl Hub {
         remote.index.insert(&watch.range, serial);
         remote.synced.insert(serial);
         remote.watches.insert(serial, RemoteWatch { key, watch, touched: 0, progress_min: revision });
+        // Any earlier revision may have changed its keys, so a watch that begins in the past is
+        // due.
         remote.touch(serial, next, revision);
     }
 
