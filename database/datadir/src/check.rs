@@ -23,12 +23,13 @@ pub(crate) struct Checked {
     /// `None` in a new directory.
     pub identity: Option<Identity>,
     pub membership: Membership,
-    /// With the condition in which the member starts.
+    /// The record of the lives, with the condition in which the member starts.
     pub lives: LivesRecord,
     pub log: ReadLog,
-    /// What must take the place of the log.
+    /// The log that must take the place of a damaged one; `None` if the log stays.
     pub new_log: Option<NewLog>,
-    /// What that lacks, if the member may get it back without a leader.
+    /// What the damaged log has beyond the new one, if the member may get the missing entries back
+    /// without a leader.
     pub remnant: Option<Remnant>,
     pub store: CheckedStore,
 }
@@ -88,6 +89,7 @@ impl Checked {
             return Ok(None);
         }
         let damage = self.describe_damage();
+        // The log is read again as a damaged one, which may yield more records, and judged again.
         self.log.read_remains()?;
         let (mut new_log, is_lost) = match evidence.judge(&self.log.found) {
             LogVerdict::Whole(new_log) => (new_log, false),
@@ -99,12 +101,16 @@ impl Checked {
         };
 
         let path = config.data_dir.join("member").join("wal");
+        // The directory has data, but no owner who could recover.
         if self.identity.is_none() {
             return Err(self.log.damage.take().map_or(StartError::LogLost { path }, StartError::Log));
         }
+        // The member has lost records, and has no leader from which to get them back.
         let is_stuck = !is_forced && is_lost && self.is_alone(&new_log);
         if is_lost {
-            // A leader's entries are more certain than corrected ones, so these come second.
+            // A leader's entries are more certain than ones with a corrected bit. So the corrected
+            // log is used only if no leader will help. Otherwise only its boot number, its vote and
+            // its count of records are taken.
             let corrected = self.log.corrected()?;
             match evidence.judge(&corrected) {
                 LogVerdict::Whole(whole) if is_stuck || is_forced => {
@@ -114,10 +120,11 @@ impl Checked {
                 LogVerdict::Whole(fuller) | LogVerdict::Lost(fuller) => new_log.take_votes_of(&fuller),
                 _ => {}
             }
+            // A member that was not sound before has lost more than these records.
             let has_lost_more = self.lives.guard.condition != Condition::Sound;
             self.remnant = if has_lost_more { None } else { evidence.remnant(&corrected) };
         }
-        // The disk of a linked log may only not be mounted.
+        // If the log is a link, its disk may just not be mounted.
         let may_be_unmounted = || !is_forced && path.is_symlink();
         if self.log.directory.is_none() && (is_stuck || may_be_unmounted()) {
             return Err(StartError::LogLost { path });
@@ -136,7 +143,8 @@ impl Checked {
             return Ok(Some(new_log));
         }
 
-        // The error may pass, and the logs of the other members may have it too.
+        // A read error may pass, and the logs of the other members may have it too. So the member
+        // does not give its log up for that.
         if !is_forced
             && let Some(error) = self.log.damage.take_if(|damage| matches!(damage, LogError::Io { .. }))
         {

@@ -29,15 +29,16 @@ pub fn create(path: &Path, content: impl Read) -> io::Result<()> {
     Ok(())
 }
 
-/// The sync is made on the descriptor that wrote. Some file systems report a failed write only
-/// there or at its close, whose result is lost (close(2)).
+/// Writes a file and syncs it. The sync is made on the descriptor that wrote. Some file systems
+/// report a failed write only there or at its close, whose result is lost (close(2)).
 fn fill(path: &Path, mut content: impl Read) -> io::Result<()> {
     let mut file = fs::File::create(path)?;
     io::copy(&mut content, &mut file)?;
     file.sync_all()
 }
 
-/// The content of a file; `None` if it is missing. One that the disk cannot read has none.
+/// The content of a file; `None` if it is missing. A file with a bad sector reads as empty, and so
+/// counts as damaged.
 pub fn read(path: &Path) -> io::Result<Option<String>> {
     match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

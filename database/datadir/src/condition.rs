@@ -1,7 +1,7 @@
 //! The file that says that a member has lost data. A sound member has none.
 //!
-//! It is apart from the lives, because it exists before the directory has an identity, and because
-//! an older program that runs in between must not drop it.
+//! It is apart from the file `lives`, because it exists before the directory has an identity, and
+//! because an older program that runs in between must not drop it.
 
 use std::fs;
 use std::io;
@@ -17,8 +17,9 @@ const FILE: &str = removal::CONDITION;
 const RECOVERING: &str = "recovering";
 const DIVERGED: &str = "diverged";
 
-/// The condition of the member in this directory. The `copy` in its lives counts if the file is
-/// missing or damaged. Damage that the copy does not explain counts as the worst condition.
+/// The condition of the member in this directory. `copy` is the condition in the file `lives`, and
+/// counts if this file is missing or damaged. Damage that the copy does not explain counts as the
+/// worst condition, which is diverged.
 pub fn read(directory: &Path, copy: Condition) -> Result<Condition, StartError> {
     let path = directory.join(FILE);
     Ok(match checked_file::read(&path).map_err(directory_error(&path))? {

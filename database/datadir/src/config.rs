@@ -46,7 +46,8 @@ pub struct MemberConfig {
 }
 
 impl MemberConfig {
-    /// The configuration of a member whose data directory is made, and which does not run.
+    /// The configuration of a member whose data directory is being made. The member does not run
+    /// with it, so all other settings are empty or zero.
     #[doc(hidden)]
     pub fn of_directory(
         data_dir: PathBuf,
@@ -121,7 +122,7 @@ impl PeerMember {
     }
 }
 
-/// Names the path in an error of the system.
+/// A function for `map_err` that adds the path to an error of the system.
 pub(crate) fn directory_error(path: &Path) -> impl Fn(io::Error) -> StartError + Copy {
     move |source| StartError::Directory { path: path.to_owned(), source }
 }
@@ -220,7 +221,7 @@ fn describe_identity(found: &str) -> String {
     }
 }
 
-/// Some errors of the engine give this advice themselves.
+/// The text of an error, with the advice to check the disk unless it has that already.
 fn with_advice(error: &KvError) -> String {
     let text = error.to_string();
     if text.ends_with("check the disk") { text } else { text + ". Check the disk" }

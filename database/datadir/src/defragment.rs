@@ -56,6 +56,7 @@ pub fn defragment_offline(data_dir: &Path) -> Result<(), StartError> {
         Err(fs::TryLockError::Error(error)) => return Err(failed(error)),
     }
 
+    // Rewriting needs room, which a full disk has only in the reserve.
     Reserve::of(data_dir).release();
     let unusable = |source| StartError::Engine { path: path.clone(), source };
     let engine = FjallKv::open(&path, FjallOptions::default()).map_err(unusable)?;

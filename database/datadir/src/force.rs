@@ -84,13 +84,15 @@ pub fn force_new_cluster_with(config: &MemberConfig, survivors: &Survivors) -> R
     log.append(&writes.iter().map(Write::to_record).collect::<Vec<_>>())?;
     log.sync()?;
 
+    // The new entries count as committed, so the next start applies them.
     lives.committed = last;
     lives.stopped_at = None;
     // The operator overrules every peer that knows of a loss.
     lives.guard.reinstate(last.index);
     lives.write(&directory)?;
     condition::write(&directory, lives.guard.condition)?;
-    // After a power cut the directory may know of a later list than the log has.
+    // After a power cut, the file of the members may be from a later entry than the log has. Its
+    // index is lowered, so that it does not pass for newer than the forced list.
     if let Some(mut known) = Membership::read(&config.data_dir)?
         && known.index >= last.index.0
     {

@@ -14,8 +14,8 @@ use crate::removal::{self, Proof};
 
 const MARK: &str = removal::FORCED;
 
-/// Whether a member has started in this directory without the flag since it was last forced, or
-/// since it was restored.
+/// Whether the flag would act. After the member was forced or restored, it does so only once the
+/// member has started without the flag.
 pub fn can_be_forced(data_dir: &Path) -> bool {
     !path(data_dir).exists()
 }
@@ -25,7 +25,8 @@ pub(crate) fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("member").join(MARK)
 }
 
-/// Makes the flag do nothing in this directory, durably.
+/// Makes the flag do nothing, durably. `directory` is the folder `member`, or one that will become
+/// it.
 pub(crate) fn mark(directory: &Path) -> Result<(), StartError> {
     checked_file::create(&directory.join(MARK), io::empty()).map_err(directory_error(directory))
 }

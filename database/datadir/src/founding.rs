@@ -1,7 +1,9 @@
-//! Whether the [votes](synod_database::votes) of the founders are to be limited.
+//! Whether the [votes](synod_database::votes) of the *founders*, the first members of a cluster,
+//! are to be limited to five.
 //!
-//! All founders vote at first. A cluster that an older program has founded keeps these votes, so a
-//! file in the data directory says that this program was there from the beginning.
+//! All founders vote at first. Their maintenance proposes the limit later. But a cluster that an
+//! older program has founded keeps all its votes, so a file in the data directory says that this
+//! program was there from the beginning.
 
 use synod_database::node::Write;
 use synod_database::{ListedMember, VOTERS_MAX};
@@ -23,7 +25,8 @@ pub fn note_founding(config: &MemberConfig, known: &Membership, saved: &[Write])
     checked_file::create(&path, std::io::empty()).map_err(directory_error(&path))
 }
 
-/// The founders by name, if this program has founded their cluster with more than five.
+/// The founders in the order of their names, which is the order in which they keep their votes.
+/// Empty unless this program has founded their cluster with more than five.
 pub fn founders_to_limit(config: &MemberConfig) -> Vec<(NodeId, ListedMember)> {
     if !config.data_dir.join("member").join(MARK).exists() {
         return Vec::new();

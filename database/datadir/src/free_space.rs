@@ -1,4 +1,4 @@
-//! The free space of a file system, and the reserve that a member keeps on its own.
+//! The free space of a file system, and the reserve that a member keeps on the disk of its data.
 //!
 //! Making room takes room: a start saves small files, and a deletion is flushed before anything is
 //! freed. Another program may leave none. So a member keeps a file without content, and removes it
@@ -31,7 +31,8 @@ impl Reserve {
         Reserve(data_dir.join("member").join(removal::RESERVE))
     }
 
-    /// The disk as it is with the whole reserve. The space of a released one is not for new data.
+    /// The free space and inodes as they would be with the whole reserve in place. So the space of
+    /// a released reserve does not count as free for new data.
     ///
     /// # Errors
     /// When the disk cannot be measured.
@@ -43,7 +44,8 @@ impl Reserve {
         Ok(disk)
     }
 
-    /// Makes the file unless the disk is full. A sparse copy of it gets its blocks back.
+    /// Creates the reserve's file, unless the disk is full. If copying the directory has made the
+    /// file sparse, it gets its blocks back.
     ///
     /// # Errors
     /// When it cannot be written, or the file system does not allocate space in advance.
@@ -56,8 +58,8 @@ impl Reserve {
         Ok(rustix::fs::fallocate(file, FallocateFlags::empty(), 0, wanted_bytes(disk))?)
     }
 
-    /// Frees some inodes if the disk has hardly any, and takes them back when it has more. A store
-    /// that `is_stuck` gets more of them.
+    /// Frees some inodes if the disk has hardly any, and takes them back when it has more. More are
+    /// freed if the store `is_stuck`, because a flush or a merge fails without them.
     pub fn balance_inodes(&self, is_stuck: bool) {
         self.balance_inodes_for(if is_stuck { Need::Stuck } else { Need::Soon });
     }
@@ -119,10 +121,11 @@ pub fn space_and_inodes_of(directory: &Path) -> io::Result<DiskSpace> {
     Ok(bytes_of(&disk).with_inodes(disk.f_favail, disk.f_files))
 }
 
+/// Whether the file system still creates something in this directory.
 fn gives_inode(directory: &Path) -> bool {
     let probe = directory.join("inode.probe");
     let is_created = fs::create_dir(&probe).is_ok();
-    // A crash may have left it.
+    // It is removed even if it was not created here, because a crash may have left it.
     let _ = fs::remove_dir(&probe);
     is_created
 }

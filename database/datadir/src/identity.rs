@@ -24,7 +24,7 @@ const DIRECTORY: &str = " directory ";
 pub struct Identity {
     /// The directory's id.
     pub id: u64,
-    /// The file is damaged or missing, and other files have told what it said.
+    /// Whether the file is damaged or missing, so that the identity comes from the other files.
     is_lost: bool,
 }
 
@@ -45,12 +45,13 @@ pub fn exists(directory: &Path) -> bool {
     directory.join(FILE).exists()
 }
 
-/// As [`exists`], but also true if the identity is lost and the lives are left.
+/// As [`exists`], but also true if the identity file is lost and the file `lives` is left.
 pub fn has_existed(directory: &Path) -> bool {
     exists(directory) || LivesRecord::directory_id(directory).is_some()
 }
 
-/// The identity of a directory with the `known` members; `None` for a new directory.
+/// The identity of a directory; `None` for a new directory. `known` is the content of its file of
+/// the members, which names the owner too if the identity file is lost.
 ///
 /// # Errors
 /// When it belongs to another member, or the file is damaged and nothing else names the owner.

@@ -10,6 +10,10 @@
 //! - [`etcd_files`] reads and writes the files of etcd.
 //! - [`force_new_cluster`], [`set_aside`] and [`defragment_offline`] change the directory of a
 //!   member that is stopped.
+//!
+//! All files of a member are in the folder `member` of its data directory: the log in `wal`, the
+//! store in `store`, and the small files beside them. A parameter `data_dir` is the data directory,
+//! and in the functions for the small files `directory` is that folder.
 
 mod check;
 mod checked_file;

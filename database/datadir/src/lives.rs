@@ -5,6 +5,10 @@
 //! the numbers that change all the time, and is overwritten without a sync: a kill leaves it, and
 //! after a power cut an older state is merely less exact. All are apart from the log, which
 //! programs without them must still be able to read, and for whose length they vouch.
+//!
+//! The files are text: the bytes in Base64, and a checksum. Each version has added its fields at
+//! the end, where older ones ignore them. A *sighting* is what this member has last seen of a peer,
+//! and a member that has recovered is a new *incarnation* ([`synod_database::guard`]).
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,10 +32,10 @@ use crate::{checked_file, condition};
 const FILE: &str = "lives";
 const RECENT_FILE: &str = "lives.recent";
 const COPY_FILE: &str = "lives.copy";
-/// The first byte of each.
+/// The first byte of each file.
 const VERSION: u8 = 1;
-/// Follows the peers in the recent numbers. Older versions take what comes after it for sightings
-/// of unknown members, and ignore it.
+/// The id that ends the list of peers in `lives.recent`. Older versions take what comes after it
+/// for sightings of unknown members, and ignore it.
 const NO_PEER: NodeId = NodeId(0);
 
 /// The content of the files.
@@ -41,8 +45,9 @@ pub struct LivesRecord {
     pub guard: Guard,
     /// An entry that is known to be committed.
     pub committed: EntryId,
-    /// The records in the log when the last life ended in order, having shown nothing beyond
-    /// `committed`. If the log has more, a program that does not know this file has run since.
+    /// The number of records in the log when the last life ended in order, having shown nothing
+    /// beyond `committed`; `None` if it did not end so. If the log has more, a program that does
+    /// not know this file has run since.
     pub stopped_at: Option<u64>,
     /// How far the log has reached at least.
     pub log: Option<LogNote>,
@@ -60,6 +65,7 @@ pub struct LivesFile {
     written: Mutex<Written>,
 }
 
+/// What is on the disk, so that writes which would change nothing are skipped.
 #[derive(Default)]
 struct Written {
     /// The lives of peers that are durable.
@@ -108,7 +114,7 @@ impl LivesRecord {
                 text,
             )));
         };
-        // Without it the record is older, and still true.
+        // Without the recent numbers the record is older, but still true.
         let recent = fs::read_to_string(directory.join(RECENT_FILE)).ok().and_then(|text| unpack(&text));
         if let Some(recent) = recent {
             record.merge_recent(recent);
@@ -153,7 +159,7 @@ impl LivesRecord {
         Some(LivesRecord { guard, committed, stopped_at, log, is_restored, is_upgraded })
     }
 
-    /// Takes a note of the log, if that is of more records than the last.
+    /// Takes a note of the log, if it counts more records than the last one.
     pub fn note_log(&mut self, note: Option<LogNote>) {
         if note.map(|note| note.records) > self.log.map(|note| note.records) {
             self.log = note;
@@ -172,7 +178,8 @@ impl LivesRecord {
         bytes
     }
 
-    /// Takes over the recent numbers, if they belong to the same life.
+    /// Takes over the recent numbers, if they belong to the same life. `None` only says that it has
+    /// stopped early.
     fn merge_recent(&mut self, mut bytes: Bytes) -> Option<()> {
         let tag = u64::decode(&mut bytes)?;
         if tag != self.guard.lives.life().tag {
@@ -193,7 +200,8 @@ impl LivesFile {
     pub fn begin(directory: PathBuf, mut record: LivesRecord, records: u64) -> Result<LivesFile, StartError> {
         record.guard.begin(synod_transport::random(), records);
         record.stopped_at = None;
-        // The file of any other condition is written again, since it may be damaged.
+        // A sound member has no file of the condition. That of any other is written again, since it
+        // may be damaged.
         let condition = (record.guard.condition == Condition::Sound).then_some(Condition::Sound);
         let written = Written { condition, ..Written::default() };
         let file = LivesFile { directory, record: Mutex::new(record), written: Mutex::new(written) };
@@ -225,7 +233,9 @@ impl LivesFile {
             return Ok(());
         }
         let record = self.record().clone();
-        // After a crash between the two files, a member must not be sound without its incarnation.
+        // The order of the two files matters after a crash between them: a member must not be sound
+        // without its new incarnation. So a sound member writes its record first, and any other
+        // member writes its condition first.
         let is_sound = record.guard.condition == Condition::Sound;
         if is_sound {
             record.write(&self.directory)?;

@@ -7,8 +7,8 @@
 //! takes the rest of it along. Writes that are not compressed stand between those of the stream,
 //! and are no part of it.
 //!
-//! Versions before 0.1.3 refuse a compressed record, so only a member whose store they refuse too
-//! writes one.
+//! Versions before 0.1.3 refuse a compressed record. So a member compresses only once its store has
+//! a format that those versions refuse anyway.
 //!
 //! ```text
 //! first record of a stream = fe · frame header · blocks
@@ -22,23 +22,24 @@ use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInf
 use synod_storage::wal::format::{RECORD_BYTES_MAX, frame_bytes};
 use synod_storage::wal::{Log, RecordNumber};
 
-/// No write begins with a tag, because its first byte is its version.
+/// The first bytes of compressed records. A plain write begins with its version, which is neither.
 const FIRST_TAG: u8 = 0xfe;
 const LATER_TAG: u8 = 0xfd;
-/// A shorter write seldom adds a block to its sync.
+/// A shorter write is not compressed, because it seldom adds a block to its sync.
 const WRITE_BYTES_MIN: usize = 1 << 10;
 /// A stream ends after this many bytes of writes.
 const STREAM_BYTES: usize = 256 << 10;
 /// Compression is judged after at least this many bytes, since the first object of a kind gains
 /// little.
 const SAMPLE_BYTES_MIN: usize = 64 << 10;
-/// It pays if it saves at least this fraction of them.
+/// Compression pays if it saves at least the bytes of a sample divided by this.
 const SAVED_FRACTION_MIN: usize = 4;
-/// Otherwise this multiple of them is not compressed. So encrypted values cost little time.
+/// If it does not pay, this multiple of the sample's bytes is then left uncompressed. So encrypted
+/// values cost little time.
 const PAUSE_FACTOR: usize = 16;
 /// When its streams have saved this multiple of a segment's size, the rest of the segment is not
-/// compressed. A start holds all writes of the log in memory, and a segment of zeros would
-/// otherwise have gigabytes of them.
+/// compressed. A start holds all writes of the log in memory, and a segment of compressed zeros
+/// would otherwise have gigabytes of them.
 const SAVED_SEGMENTS_MAX: usize = 2;
 
 /// Compresses the writes of one log, in their order.
@@ -47,12 +48,12 @@ pub struct Compressor {
     /// The first record of the stream's segment.
     segment: Option<RecordNumber>,
     stream: Option<FrameEncoder<Vec<u8>>>,
-    /// The bytes of the writes in it.
+    /// The bytes of the writes that count towards the end of the stream.
     stream_bytes: usize,
     /// The bytes that the streams of the segment have saved.
     saved_bytes: usize,
-    /// For writes below the size of a sample, and for the others. With only one, a single archive
-    /// would stop the compression of thousands of objects.
+    /// The first is for writes below the size of a sample, and the second for the others. With only
+    /// one, a single archive would stop the compression of thousands of objects.
     samplers: [Sampler; 2],
 }
 
@@ -68,7 +69,7 @@ impl Compressor {
         }
         let bytes_max = writes.iter().map(|write| frame_bytes(compressed_bytes_max(write.len()))).sum();
         if log.room_in_block(bytes_max).is_none() {
-            // Some of them may go to the next segment.
+            // Some of the writes may go to the next segment, and a stream must not reach into that.
             return;
         }
         let saved_bytes_max = SAVED_SEGMENTS_MAX * log.options().segment_bytes;
@@ -84,7 +85,7 @@ impl Compressor {
         }
     }
 
-    /// Adds a write to the stream.
+    /// Adds a write to the stream, and returns its compressed record.
     fn record_of(&mut self, write: &[u8]) -> Bytes {
         let bytes_max = compressed_bytes_max(write.len());
         let mut record = Vec::with_capacity(bytes_max);
@@ -98,6 +99,7 @@ impl Compressor {
             let frame = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);
             FrameEncoder::with_frame_info(frame, Vec::new())
         });
+        // The encoder appends its output to the tag, and the flush ends the write's last block.
         *stream.get_mut() = record;
         stream.write_all(write).and_then(|()| stream.flush()).expect("a vector takes all bytes");
         let record = std::mem::take(stream.get_mut());

@@ -27,6 +27,8 @@ impl LogDirectory {
         let path = std::path::absolute(wal_dir).map_err(file_error(wal_dir))?;
         let data_dir = std::path::absolute(data_dir).map_err(file_error(data_dir))?;
         let member = resolve(&data_dir).join("member");
+        // The ancestor of `path` that is the folder `member`, whatever links lead to the data
+        // directory.
         let top = path.ancestors().find(|ancestor| {
             ancestor.ends_with("member")
                 && ancestor.parent().is_some_and(|data| resolve(data).join("member") == member)
@@ -38,7 +40,7 @@ impl LogDirectory {
 
     /// Fails unless the directory is empty or missing.
     pub fn check_empty(&self) -> Result<(), RestoreError> {
-        // A fresh file system has this folder.
+        // A fresh file system has the folder `lost+found`, so that is allowed.
         self.refuse_files(|name| name != "lost+found", "expected an empty directory for --wal-dir")
     }
 
@@ -75,6 +77,7 @@ impl LogDirectory {
     /// Moves the log of the complete member in `fresh` here, and links to it.
     pub fn receive_log(&self, fresh: &Path) -> Result<(), RestoreError> {
         let log = fresh.join("wal");
+        // An earlier attempt has done the work.
         if log.is_symlink() {
             return Ok(());
         }
@@ -111,7 +114,8 @@ fn names(directory: &Path) -> Result<Vec<String>, RestoreError> {
     }
 }
 
-/// Whether a file of this name belongs to a log of etcd. The names of Synod's have one number.
+/// Whether a file of this name belongs to a log of etcd. etcd's names have two numbers with a dash,
+/// and Synod's have one.
 pub fn is_etcd_segment(name: &str) -> bool {
     name.ends_with(".wal") && name.contains('-')
 }

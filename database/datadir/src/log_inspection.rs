@@ -8,12 +8,13 @@ use std::path::{Path, PathBuf};
 use synod_storage::wal::LogError;
 use synod_storage::wal::directory::{Directory, File, LOCK_NAME};
 
-/// It refuses every change, and reports every error of a file as a bad sector, which a reader of
-/// the log goes past. No member can start in it while this value exists.
+/// A log directory that refuses every change, and reports every error of a file as a bad sector,
+/// which a reader of the log goes past. No member can start in it while this value exists.
 #[derive(Debug)]
 pub(crate) struct InspectedDirectory {
     path: PathBuf,
-    /// `None` if the file cannot be opened, and so cannot be held by a member that starts either.
+    /// The lock file, which is locked in shared mode. `None` if it cannot be opened, and so cannot
+    /// be held by a member that starts either.
     lock: Option<fs::File>,
 }
 
@@ -34,7 +35,8 @@ impl InspectedDirectory {
 }
 
 impl Drop for InspectedDirectory {
-    /// A child that another thread is starting has a copy of the handle, which would keep the lock.
+    /// Unlocks explicitly. A child process that another thread is starting has a copy of the
+    /// handle, which would keep the lock.
     fn drop(&mut self) {
         if let Some(lock) = &self.lock {
             let _ = lock.unlock();

@@ -24,11 +24,13 @@ pub struct ReadLog {
     pub found: FoundLog,
     /// The first read error, or else the first other damage.
     pub damage: Option<LogError>,
-    /// `None` if there are no segments.
+    /// The locked directory; `None` if there are no segments.
     pub(crate) directory: Option<Arc<dyn Directory>>,
-    /// `None` if it cannot be opened as it is.
+    /// The log, ready to be opened; `None` if it cannot be opened as it is.
     pub(crate) checked: Option<CheckedLog>,
+    /// An incomplete write at the end, which opening cuts off.
     pub(crate) torn: Option<TornTail>,
+    /// Later segments that were left when an older copy was laid over the directory.
     pub(crate) leftovers: Vec<String>,
 }
 
@@ -78,14 +80,16 @@ fn read_log_in<D: Directory + 'static>(
 }
 
 impl ReadLog {
-    /// Reads it as a damaged log, with the segments that an opening would recycle.
+    /// Reads the log again as a damaged one, including the segments that opening it would recycle.
+    /// It does nothing if the log was read so already.
     pub(crate) fn read_remains(&mut self) -> Result<(), StartError> {
         if self.found.is_damaged {
             return Ok(());
         }
         let Some(directory) = &self.directory else { return Ok(()) };
         let remains = Remains::read(&**directory)?;
-        // Wrong bytes stay wrong, but the member must wait for an error to pass.
+        // A read error outranks other damage. Wrong bytes stay wrong, but the member must wait for
+        // an error to pass.
         self.damage = remains.read_error().or(self.damage.take());
         self.found = sound_writes(remains)?;
         self.checked = None;
@@ -135,6 +139,7 @@ fn sound_writes(remains: Remains) -> Result<FoundLog, StartError> {
     Ok(found)
 }
 
+/// The write in a record, without padding and compression; `None` if it cannot be recovered.
 fn decompress(decompressor: &mut Decompressor, record: Bytes) -> Option<Bytes> {
     decompressor.decompress(padding::unpad(record)?)
 }

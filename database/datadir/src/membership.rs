@@ -5,6 +5,9 @@
 //! flags. The file has a version, and the index of the log entry that set these members: 0 for the
 //! first members, more once members were added, removed or moved. A member that is not among them
 //! was removed.
+//!
+//! A member sends the same JSON to a node that asks about the cluster, with further fields about
+//! its own data ([`PeerData`]). The functions about a *text* write and read that answer.
 
 use std::fs;
 use std::io;
@@ -32,7 +35,7 @@ const DAMAGED: &str =
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Membership {
-    /// The log entry that made the members so; 0 for the first members.
+    /// The log entry that has set these members; 0 for the first members.
     pub index: u64,
     /// The cluster.
     pub cluster_id: u64,
@@ -185,6 +188,7 @@ impl Membership {
         from_json(&serde_json::from_slice(text).ok()?)
     }
 
+    /// The first members, as the flags name them.
     #[doc(hidden)]
     pub fn of(config: &MemberConfig) -> Membership {
         let members = config.members.iter().map(|member| KnownMember {
@@ -208,7 +212,7 @@ pub fn replace(directory: &Path, membership: &Membership) -> Result<(), StartErr
     checked_file::write(directory, FILE, &to_json(membership).to_string())
 }
 
-/// Makes a data directory that knows its cluster, and has nothing else yet.
+/// Creates a data directory that has only the file of the members.
 pub fn found(data_dir: &Path, membership: &Membership) -> Result<(), StartError> {
     let directory = data_dir.join("member");
     create_directory(&directory)?;
@@ -236,7 +240,7 @@ pub fn exists_in(directory: &Path) -> bool {
 pub fn save(directory: &Path, config: &MemberConfig) -> Result<(), StartError> {
     match Membership::read_if_sound(directory)? {
         Some(_) => Ok(()),
-        // The flags are right: they name this directory's owner.
+        // The flags can be trusted, because they name this directory's owner.
         None => replace(directory, &Membership::of(config)),
     }
 }
@@ -297,16 +301,17 @@ fn from_json(document: &Value) -> Option<Membership> {
         member_id: id(&document["member_id"])?,
         founders: match document["founders"].as_array() {
             Some(founders) => founders.iter().map(id).collect::<Option<_>>()?,
-            // Older versions knew no others.
+            // Older versions knew no other members than the founders.
             None => members.iter().map(|member| member.id).collect(),
         },
         members,
     };
+    // A list of the first members that lacks this member is invalid.
     let may_be_removed = membership.index > 0;
     (may_be_removed || !membership.is_removed()).then_some(membership)
 }
 
-/// Some readers of JSON lose digits of numbers above 2^53.
+/// A number as a text, because some readers of JSON lose digits of numbers above 2^53.
 fn hex(id: u64) -> String {
     format!("{id:x}")
 }

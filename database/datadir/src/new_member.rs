@@ -29,7 +29,7 @@ pub(crate) fn clear(directory: &Path) -> Result<(), RestoreError> {
 /// Opens the engine of the member that is made in the directory `fresh`.
 pub(crate) fn open_engine(fresh: &Path) -> Result<FjallKv, KvError> {
     let engine = FjallKv::open(&fresh.join("store"), FjallOptions::default())?;
-    // An import that is continued keeps its format.
+    // A new store keeps large values in value files. An import that is continued keeps its format.
     if engine.size_bytes() == 0 {
         engine.views().separate_values()?;
     }
@@ -42,6 +42,7 @@ pub(crate) fn check_new_store(engine: impl Kv, quota_bytes: u64) -> Result<Optio
     let mut store = Store::open(engine)?;
     while store.count_step(STEP_ENTRIES)? == Sweep::Unfinished {}
     let is_full = |store: &Store<_>| quota_bytes > 0 && store.quota_bytes() >= quota_bytes;
+    // Compacted history counts until it is swept, so it may fit afterwards.
     if is_full(&store) {
         while store.compact_step(STEP_ENTRIES)? == Sweep::Unfinished {}
     }
@@ -69,6 +70,7 @@ pub(crate) fn complete(
     let directory_id = identity::create(fresh, config)?;
     LivesRecord { is_restored: true, ..LivesRecord::new(directory_id) }.write(fresh)?;
     placeholder::create(fresh)?;
+    // A forgotten `--force-new-cluster` must not throw out the other members of the new cluster.
     Ok(force_mark::mark(fresh)?)
 }
 

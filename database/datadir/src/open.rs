@@ -36,15 +36,16 @@ pub struct DataDir {
     pub membership: Membership,
     /// What the member knows of its own starts and those of its peers.
     pub lives: LivesRecord,
-    /// The replica may lack changes that it had applied before a crash.
+    /// Whether the replica may lack changes that it had applied before a crash.
     pub may_be_behind: bool,
     /// The write-ahead log.
     pub log: Log,
     /// The content of the log.
     pub saved: Vec<Write>,
-    /// The records that the last life has left. A new log's count would hide a loss from the peers.
+    /// The number of records that the last life has left. If the log was replaced, it does not
+    /// count the new log's records, which would hide a loss from the peers.
     pub former_records: u64,
-    /// What a damaged log has had beyond that.
+    /// What a damaged log has had beyond the part with which the member starts.
     pub remnant: Option<Remnant>,
     /// The store, with all entries that are known to be committed.
     pub replica: Replica<Engine>,
@@ -115,6 +116,7 @@ pub(crate) fn open_checked(
 
     let replaced_after = new_log.as_ref().map(|new| new.after);
     if let Some(new_log) = new_log {
+        // The member must be recovering, durably, before its log is replaced.
         if lives.guard.condition != Condition::Sound {
             condition::write(&directory, lives.guard.condition)?;
         }
@@ -123,7 +125,8 @@ pub(crate) fn open_checked(
     let (log, saved) = open_log(locked, log)?;
     let former_records = replaced_after.unwrap_or(records_of(&log));
 
-    // Only the first released version did not save the members.
+    // Only the first released version did not save the members. It refuses the placeholder, so that
+    // is postponed while the member can still return to it.
     if identity.is_some() && !membership::exists_in(&directory) {
         placeholder::postpone(&directory)?;
     }
@@ -136,6 +139,7 @@ pub(crate) fn open_checked(
         }
     };
 
+    // The note of an orderly stop counts only if the log has not changed since.
     let stopped_at = lives.stopped_at.filter(|records| *records == records_of(&log));
     crate::outcomes::recall(&mut replica, &directory, &saved, stopped_at);
     let replayed = replay(&mut replica, &saved, records_of(&log), &lives);
@@ -173,6 +177,7 @@ fn replay(
     records: u64,
     lives: &LivesRecord,
 ) -> Result<bool, StoreError> {
+    // The replica reports a fatal error by unwinding.
     let replayed = catch_unwind(AssertUnwindSafe(|| replica.replay(saved, lives.committed)));
     let replayed = replayed.map_err(|panic| StoreError::Engine(panic_text(&*panic)))?;
     if replayed.entries > 0 {
@@ -181,10 +186,12 @@ fn replay(
             "applied committed entries of the log that the store lacked"
         );
     }
+    // After an orderly stop, nothing beyond `committed` has been shown to a client.
     let has_all = lives.stopped_at == Some(records) && replica.point().index >= lives.committed.index;
     Ok(replayed.may_be_behind && !has_all)
 }
 
+/// Puts a new log in the place of a damaged one, whose files are set aside.
 fn replace_log(directory: &Arc<dyn Directory>, new: NewLog) -> Result<ReadLog, StartError> {
     let records = Vec::from_iter(new.writes.iter().map(Write::to_record));
     let kept = replace_damaged(&**directory, RecordNumber(new.after + 1), &records)?;
@@ -265,9 +272,9 @@ fn restrict_access(directory: &Path) {
     }
 }
 
-/// The engine writes a layer to disk when it is full, and all members fill theirs at the same pace.
-/// With different sizes they write at different times, so that most of the time a majority is not
-/// writing.
+/// The size of this member's memtables, which the engine calls layers. It writes one to disk when
+/// it is full, and all members fill theirs at the same pace. With different sizes they write at
+/// different times, so that most of the time a majority is not writing.
 fn layer_bytes(config: &MemberConfig) -> u64 {
     let rank = config.members.iter().filter(|member| member.id < config.member_id).count();
     layer_bytes_of(rank)

@@ -3,6 +3,9 @@
 //!
 //! They are overwritten in turn, so a write that a power failure tears leaves the other one. A
 //! member needs them only if its store is damaged after a crash, so it starts without them too.
+//!
+//! A member is an *only copy* if no other member has some of its keys. Only such a member syncs the
+//! files.
 
 use std::fs;
 use std::io;
@@ -22,16 +25,17 @@ use synod_storage::kv::Kv;
 use crate::checked_file;
 
 const FILES: [&str; 2] = ["outcomes.0", "outcomes.1"];
-/// The first byte of each.
+/// The first byte of each file.
 const VERSION: u8 = 1;
 /// How long the outcomes of an only copy may stay in the page cache.
 const SYNC_AFTER: Duration = Duration::from_millis(700);
 
 /// The content of a file.
 struct Saved {
-    /// It is higher in the file that was written later.
+    /// A number that is higher in the file that was written later.
     sequence: u64,
-    /// The records in the log, if the member has stopped in order and applied no further entry.
+    /// The number of records in the log, if the member has stopped in order and applied no further
+    /// entry.
     stopped_at: Option<u64>,
     outcomes: Outcomes,
 }
@@ -79,15 +83,18 @@ pub struct OutcomesFile {
     newest: Mutex<Outcomes>,
     /// Whether a write or a sync may be due.
     is_unsaved: AtomicBool,
-    /// Only such a member has no other way to learn the outcomes after a power failure.
+    /// Whether the member is an only copy, which has no other way to learn the outcomes after a
+    /// power failure.
     is_only_copy: AtomicBool,
     /// Held while writing, so that the replica never waits for the disk.
     written: Mutex<Written>,
 }
 
 struct Written {
+    /// The sequence number of the newest file.
     sequence: u64,
-    /// The file to write next. An only copy stays with one until it has synced that.
+    /// The place in [`FILES`] of the file to write next. An only copy keeps writing the same file
+    /// until it has synced it, so that the other one stays durable.
     slot: usize,
     /// The last content, without its sequence number.
     content: Vec<u8>,
@@ -164,6 +171,7 @@ impl OutcomesFile {
         if written.is_closed {
             return Ok(());
         }
+        // The flag is cleared first, so that outcomes which arrive meanwhile set it again.
         self.is_unsaved.store(false, Ordering::Release);
         let mut content = Vec::new();
         stopped_at.encode(&mut content);

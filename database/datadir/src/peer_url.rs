@@ -44,6 +44,7 @@ fn parse(url: &str) -> Option<PeerUrl> {
         }
         _ => return None,
     };
+    // The schemes with TLS are `https` and `unixs`.
     Some(PeerUrl { is_plain: !scheme.ends_with('s'), address, normalized: format!("{scheme}://{location}") })
 }
 

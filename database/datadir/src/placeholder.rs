@@ -19,7 +19,7 @@ use crate::removal::{self, Proof};
 const FILE: &str = "db";
 /// The name while the member can return to the first released version.
 const POSTPONED: &str = removal::POSTPONED;
-/// Where another file of that name is moved.
+/// The name to which a file `db` is renamed if it is not the placeholder.
 const FOREIGN: &str = "db.unused";
 /// The file begins with this line in all versions.
 const TITLE: &str = "This file is a placeholder of Synod. It is not a database and not a backup.\n";
@@ -46,12 +46,12 @@ pub fn is_placeholder(path: &Path) -> bool {
 /// Makes sure that the file exists in a directory `member`, durably.
 pub fn create(member: &Path) -> Result<(), StartError> {
     write(member, FILE)?;
-    // It exists only in directories of the first released version.
+    // The postponed file exists only in directories of the first released version.
     let _ = removal::remove(&member.join("snap").join(POSTPONED), Proof::HoldsNoData);
     Ok(())
 }
 
-/// Notes that the first released version has made the directory.
+/// Writes the file under its other name, in a directory that the first released version has made.
 pub fn postpone(member: &Path) -> Result<(), StartError> {
     write(member, POSTPONED)
 }

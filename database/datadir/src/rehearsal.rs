@@ -20,6 +20,7 @@ use crate::snapshot_file::SnapshotFile;
 /// The keys and leases of a snapshot, in a store that is removed with this value.
 pub struct Rehearsal {
     store: Store<FjallKv>,
+    /// The entries of a file of etcd that only raise its revision. etcd's hash includes them.
     marks: Vec<KeyChange>,
     directory: TempDir,
 }
@@ -41,6 +42,7 @@ impl Rehearsal {
             }
             None => SnapshotFile::open(path, true)?.restore(engine, directory.path(), None)?,
         };
+        // The store never serves, so any configuration will do.
         let finished = founding.finish_with_engine(raft::Configuration::of([NodeId(1)]));
         let store = finished.and_then(|(_, engine)| Store::open(engine));
         let marks = etcd_file.map(|file| file.marks.take()).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! The only place that removes files of a data directory beside the log and the store.
+//! The only place that removes files of a data directory, apart from those of the log and the
+//! store.
 //!
 //! Nothing here may remove a member's data: that is only ever set aside. So each removal names its
-//! proof, which is checked against the path.
+//! [`Proof`] that no data is lost, which is checked against the path.
 
 use std::fs;
 use std::io;

@@ -85,7 +85,8 @@ pub fn restore_as(
     restore_and_continue(config, path, plan, &mut |_| Ok(0))
 }
 
-/// Adds later changes to a snapshot. It returns a number that tells its result from others.
+/// A function that adds later changes to a snapshot. It returns a number that tells its result from
+/// others, and that is mixed into the cluster's id. 0 leaves the id as it is.
 #[doc(hidden)]
 pub type Continuation<'c> = dyn FnMut(&mut Founding<FjallKv>) -> Result<u64, RestoreError> + 'c;
 
@@ -151,6 +152,9 @@ fn create(
     let me = NodeId(config.member_id);
     let members = config.listed().into_keys().collect();
     let divides = (1..config.members.len()).contains(&(plan.copies as usize));
+    // If the new cluster is to be divided, the snapshot of a divided keyspace is sampled first, so
+    // that only this member's part is restored. Any other file is restored whole, and divided
+    // afterwards.
     let mut division = None;
     let mut founding = match source {
         Source::Etcd(file) => {
@@ -168,7 +172,8 @@ fn create(
     };
     let distinction = later(&mut founding)?;
     let config = &MemberConfig { cluster_id: config.cluster_id ^ distinction, ..config.clone() };
-    // Before the sample: members may have kept different parts of the history that this drops.
+    // This comes before the store is sampled. Members may have kept different parts of the history
+    // that this drops, and all must get the same sample.
     if let amount @ 1.. = plan.bump_revision {
         founding.bump_revision(amount).map_err(|error| match error {
             StoreError::Snapshot(_) => StartError::Config(format!(

@@ -1,4 +1,8 @@
 //! Saves what can be read of a damaged store.
+//!
+//! [`Salvaged`] copies the readable part of a view. [`salvage_offline`] works on the directory of a
+//! stopped member: it opens what is left of the store in a scratch directory, applies the log to
+//! that, and writes a snapshot.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -27,7 +31,7 @@ const PREFIX: &str = removal::SALVAGE_PREFIX;
 
 /// A sound store in a temporary directory, with all that could be read of a damaged one.
 pub struct Salvaged {
-    /// The words for each part that it lacks.
+    /// For the operator, a description of each part that it lacks.
     pub left_out: Vec<String>,
     view: StoreView,
     _store: Store<FjallKv>,
@@ -63,7 +67,7 @@ pub struct SalvageReport {
     pub revision: Revision,
     /// The number of its keys.
     pub keys: u64,
-    /// The words for each part that it lacks.
+    /// For the operator, a description of each part that the snapshot lacks.
     pub left_out: Vec<String>,
 }
 
@@ -88,8 +92,9 @@ pub fn salvage_whole_log(data_dir: &Path, output: &Path) -> Result<SalvageReport
     salvage(data_dir, output, LogEnd::Last)
 }
 
-/// The entry up to which a salvage applies the log. Those between the two may have been
-/// acknowledged, because the note of the commit index lags. Or a later leader has replaced them.
+/// The entry up to which a salvage applies the log. The entries between the last one known as
+/// committed and the very last one may have been acknowledged, because the note of the commit index
+/// lags. But a later leader may also have replaced them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LogEnd {
     Committed,
@@ -118,7 +123,7 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
     let scratch = TempDir::with_prefix_in(PREFIX, &parent).map_err(directory_error(&parent))?;
     let store = member.join("store");
     let mut log = inspect_log(data_dir)?;
-    // The store and the log have all that a snapshot needs of the small files.
+    // The small files may be lost. The store and the log have all that a snapshot needs of them.
     let membership = Membership::read_if_sound(&member).unwrap_or_default();
     let founders = membership.iter().flat_map(|known| &known.founders);
     let founders = Configuration::of(founders.copied().map(NodeId));
@@ -131,7 +136,8 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
     };
     let mut parts = open("store", true)?;
     if !parts.knows_position && parts.has_lost_one_flush {
-        // That table was the newest one, so the log may still have all its changes.
+        // The broken table was the newest one, so the log may still have all its changes. The
+        // second attempt leaves the whole table out, which gives an older state of the store.
         if let Ok(older) = open("older", false)
             && older.has_whole_log
             && older.has_lost_one_flush
@@ -158,6 +164,7 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
         left_out.push(format!("any changes after revision {}", replica.view().revision()));
     }
     let has_reached_it = unapplied == 0 && replica.point().index >= through.index;
+    // This replay has nothing left to apply. It only finds out whether the log has further changes.
     if has_reached_it && replica.replay(&writes, through).may_be_behind {
         left_out.push(format!(
             "the changes after revision {} at the end of the log, which may or may not have been \
@@ -187,19 +194,22 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
 /// What can be read of a store, and of the log that follows it.
 struct SoundParts {
     engine: FjallKv,
-    /// Whether exactly one table was broken, and that had only the changes of one period.
+    /// Whether exactly one table was broken, and that may have had only the changes of one flush.
     has_lost_one_flush: bool,
     /// Whether it is known which entries the store has applied. If not, `writes` is empty.
     knows_position: bool,
+    /// The writes of the log that can be used.
     writes: Vec<Write>,
+    /// Whether the log lacks nothing that this store needs.
     has_whole_log: bool,
-    /// The words for what the broken tables have lost.
+    /// Descriptions of what the broken tables have lost.
     left_out: Vec<String>,
 }
 
 impl SoundParts {
-    /// Opens a store in `scratch`, and records all its damage. Unless it `keeps_blocks`, it leaves
-    /// out broken tables, whose changes the caller expects from the log.
+    /// Opens a store in `scratch`, and records all its damage. If it `keeps_blocks`, it uses the
+    /// sound blocks of broken tables. Otherwise it leaves these tables out, and the caller expects
+    /// their changes from the log.
     fn open(
         path: &Path,
         scratch: &Path,
@@ -228,6 +238,8 @@ impl SoundParts {
         evidence.note = lives.log;
         evidence.committed = lives.committed;
         evidence.stopped_at = lives.stopped_at;
+        // The recorded position cannot be trusted if some key is newer than the store's revision,
+        // or the store has applied a later entry.
         let knows_position = has_fitted && evidence.applied.index.0 >= store.applied_index();
         if evidence.judge(&log.found) != LogVerdict::Sound {
             log.found = log.corrected()?;

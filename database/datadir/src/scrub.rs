@@ -24,10 +24,11 @@ pub fn damaged_files(data_dir: &Path, mut pace: impl FnMut(u64) -> bool) -> Vec<
     let member = data_dir.join("member");
     let segments = fs::read_dir(member.join("wal")).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut segments = Vec::from_iter(segments.filter(|path| is_segment(path)));
-    // A segment must reach up to the next one, so that is read first.
+    // A segment must reach up to the next one, so they are read from the newest to the oldest.
     segments.sort_unstable_by(|one, other| other.cmp(one));
 
-    // A file that is being written looks damaged, but not twice at one place.
+    // A file that is being written looks damaged, but not twice at one place. So such damage is
+    // checked a second time.
     let mut damaged = damaged_small_files(&member.join("store"));
     damaged.retain(|path| damaged_small_files(&member.join("store")).contains(path));
     let others = OTHER_FILES.iter().map(|name| member.join(name));
@@ -58,6 +59,7 @@ fn is_segment(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "wal")
 }
 
+/// Whether the header belongs to the file's name. That of a recycled file does not.
 fn is_own(segment: &Path, header: &SegmentHeader) -> bool {
     segment.file_stem().is_some_and(|stem| *stem == *format!("{:016x}", header.sequence))
 }
@@ -69,7 +71,8 @@ fn find_damage(path: &Path, bytes: &[u8], next: Option<RecordNumber>) -> Option<
         return is_damaged.then_some(0);
     }
     match SegmentHeader::decode(bytes) {
-        // A recycled file keeps its content until it is used again.
+        // A recycled file keeps its old content until it is used again. That is damage only if a
+        // later segment is in use.
         Ok(header) if !is_own(path, &header) => next.is_some().then_some(0),
         Ok(header) => scan(bytes, &header, next).err().map(|damage| damage.offset),
         // The segment after the last one is filled with zeros in advance.

@@ -35,6 +35,7 @@ pub fn prepare(data_dir: &Path, membership: &Membership) -> Result<(), StartErro
 pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
     let member = data_dir.join("member");
     let next = data_dir.join(NEXT);
+    // `prepare` writes that file last, so the new directory is complete if it has it.
     if !membership::exists_in(&next) {
         return Ok(false);
     }
@@ -58,10 +59,12 @@ pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
     Ok(true)
 }
 
-/// Moves a log on a disk of its own into the subdirectory `name` there. Both links stay right.
+/// If `member/wal` is a link, gives its place to the `next` directory. The old log moves into the
+/// subdirectory `name` of that place, and the old link follows it.
 fn move_linked_log(member: &Path, next: &Path, name: &str) -> io::Result<()> {
     let link = member.join("wal");
     let next_link = next.join("wal");
+    // The new link is made first. After a crash it still tells where the log is.
     if !next_link.is_symlink() {
         if !link.is_symlink() {
             return Ok(());
@@ -72,7 +75,7 @@ fn move_linked_log(member: &Path, next: &Path, name: &str) -> io::Result<()> {
 
     let log = member.join(fs::read_link(&next_link)?);
     if let Ok(within) = std::path::absolute(&log)?.strip_prefix(std::path::absolute(member)?) {
-        // The log moves with its member.
+        // The log is inside `member`, and so moves with it. The old link only becomes relative.
         fs::create_dir_all(next.join(within))?;
         return replace_link(&link, within);
     }

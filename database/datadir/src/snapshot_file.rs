@@ -55,8 +55,9 @@ pub struct SnapshotStatus {
     pub bytes: u64,
 }
 
-/// Passes a snapshot to `write`, piece by piece, until that returns `false`. It has the whole view,
-/// or its shared state and the encoded pages that `pages` gives, up to a `None`.
+/// Passes a snapshot to `write`, piece by piece, until that returns `false`. Without `pages` it has
+/// the whole view. For a divided keyspace it has the view's shared state, and then the encoded
+/// pages that `pages` gives, up to a `None`.
 ///
 /// # Errors
 /// When the store cannot be read, and those of `pages`.
@@ -71,6 +72,7 @@ pub fn write<S: Reader, E: From<StoreError>>(
     let header = if pages.is_some() { DIVIDED_HEADER } else { HEADER };
     let mut piece = header.to_vec();
     loop {
+        // The chunks of the view come first, and then the pages.
         let chunk = match (cursor.take(), &mut pages) {
             (Some(at), pages) => {
                 let read = if pages.is_some() { View::shared_chunk } else { View::snapshot_chunk };
@@ -100,7 +102,7 @@ pub fn write<S: Reader, E: From<StoreError>>(
     Ok(())
 }
 
-/// Reads all that a snapshot of the whole view has.
+/// Reads all that a snapshot of the whole view would have, to find out whether one can be taken.
 ///
 /// # Errors
 /// When the store cannot be read.
@@ -136,7 +138,7 @@ pub fn unpack(path: &Path, directory: &Path) -> Result<Founding<FjallKv>, Restor
     file.restore(engine, directory, None)
 }
 
-/// Zeros that follow this many bytes.
+/// The number of zeros that follow this many bytes.
 fn padding_bytes(bytes: u64) -> u64 {
     bytes.next_multiple_of(BLOCK_BYTES) - bytes
 }
@@ -219,6 +221,7 @@ impl SnapshotFile {
         self.read_all(|_| ())
     }
 
+    /// Reads and checks the rest of the file, and shows each page of a divided keyspace to `visit`.
     fn read_all(mut self, mut visit: impl FnMut(&CopyPage)) -> Result<SnapshotStatus, RestoreError> {
         let mut status = SnapshotStatus::default();
         let last = loop {
@@ -247,6 +250,7 @@ impl SnapshotFile {
         Ok(status)
     }
 
+    /// Reads the next chunk or page.
     fn next(&mut self) -> Result<Bytes, RestoreError> {
         let length: [u8; 4] = self.take(4)?.try_into().map_err(|_| self.broken("it is cut off"))?;
         let length = u32::from_le_bytes(length);
@@ -256,6 +260,7 @@ impl SnapshotFile {
         Ok(self.take(length.into())?.into())
     }
 
+    /// Reads the zeros and the digest, and checks that nothing follows.
     fn end(&mut self) -> Result<(), RestoreError> {
         self.take(padding_bytes(self.read_bytes))?;
         let expected = self.digest.clone().finish();

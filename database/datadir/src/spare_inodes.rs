@@ -31,7 +31,7 @@ pub enum Need {
 pub struct SpareInodes(PathBuf);
 
 impl SpareInodes {
-    /// Those in this directory, which may be missing.
+    /// The spare inodes in this directory, which may be missing.
     pub fn at(directory: PathBuf) -> SpareInodes {
         SpareInodes(directory)
     }
@@ -68,10 +68,12 @@ fn wanted(disk: DiskSpace) -> u64 {
 
 /// The number of inodes that a member should hold, if it holds `held` now.
 fn target(held: u64, disk: DiskSpace, need: Need) -> u64 {
+    // If enough inodes are free, those beyond the working ones are taken, up to the wanted number.
     if disk.free_inodes >= WORKING_INODES / 2 {
         let surplus = disk.free_inodes.saturating_sub(WORKING_INODES);
         return wanted(disk).min(held.saturating_add(surplus));
     }
+    // Otherwise inodes are released until the working ones are free, but this many stay.
     let kept = match need {
         Need::Soon => wanted(disk) / 3 * 2,
         Need::Stuck => wanted(disk) / 2,

@@ -16,13 +16,15 @@ pub type Engine = TimedKv;
 /// A view of its store.
 pub type StoreView = View<<Engine as Kv>::Snapshot>;
 
-/// Measures each commit until it is durable.
+/// The engine with a stopwatch: it tells `on_commit` how long each commit took to become durable.
+/// All else is passed through.
 pub struct TimedKv {
     engine: FjallKv,
     on_commit: Box<dyn Fn(Duration) + Send + Sync>,
     /// Commits that are not durable yet: their sequence numbers, and when they began.
     begun: VecDeque<(u64, Instant)>,
-    /// A commit that becomes durable is a step.
+    /// For the watchdog. There is work while a commit is under way, and each one that becomes
+    /// durable is a step.
     progress: Arc<Progress>,
 }
 
@@ -36,8 +38,9 @@ impl TimedKv {
         &self.progress
     }
 
-    /// Runs a commit that waits. It also completes those that were begun before it, and its caller
-    /// will not ask for them again.
+    /// Runs and measures a commit that blocks until it is durable. That also completes the commits
+    /// that were begun before it. The caller will not ask for those again, so they are reported
+    /// here.
     fn timed<T>(&mut self, commit: impl FnOnce(&mut FjallKv) -> Result<T, KvError>) -> Result<T, KvError> {
         let began = Instant::now();
         let outcome = commit(&mut self.engine)?;

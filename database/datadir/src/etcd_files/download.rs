@@ -14,7 +14,8 @@ use synod_storage::mvcc::KeyChange;
 use super::import::{EtcdFile, RestoreOptions};
 use crate::restore_error::{RestoreError, file_error};
 
-/// A page ends after this many bytes or changes, unless that splits a revision after the compacted.
+/// A page ends after this many bytes or changes. But a revision after the compacted one is never
+/// split.
 const PAGE_BYTES_MAX: usize = 512 << 10;
 const PAGE_CHANGES_MAX: usize = 2_048;
 
@@ -25,7 +26,7 @@ fn refused(reason: &str) -> RestoreError {
     file_error(Path::new(NAME))(io::Error::other(reason))
 }
 
-/// The snapshot.
+/// A snapshot in etcd's format that has been checked, and can be read page by page.
 pub struct Download {
     file: EtcdFile,
     /// Its compacted revision; 0 for none.
@@ -74,7 +75,7 @@ impl Download {
             let (key, value) = entry.map_err(damaged)?;
             let size = value.len();
             let change = match self.file.change_of(&key, value) {
-                // It may be removing a value that is too large, so the next snapshot can succeed.
+                // etcd may be removing a value that is too large, so the next snapshot can succeed.
                 Err(_) if self.file.is_compacting()? => return Err(refused("etcd is still compacting")),
                 change => change?,
             };

@@ -25,7 +25,7 @@ use super::{
 pub(super) const SORT_BYTES_MAX: usize = 64 << 20;
 /// The approximate size of a piece.
 const PIECE_BYTES: usize = 256 << 10;
-/// The size of a revision in the sorter's keys.
+/// The size of a *position* in the sorter's keys: a revision, and the index of a change within it.
 const POSITION_BYTES: usize = 12;
 
 /// Why a snapshot was not written.
@@ -74,6 +74,7 @@ pub fn export_changes<S: Reader, E: From<ExportError>>(
         newest = newest.max(change.kv.mod_revision);
         push(&mut sorter, change)
     })?;
+    // etcd takes the revision of a file from its last change, so the newest revision needs one.
     if newest < view.revision() {
         let kv = KeyValue { key: REVISION_MARK.into(), mod_revision: view.revision(), ..KeyValue::default() };
         push(&mut sorter, KeyChange { kv, sub_revision: 0, deleted: true })?;
@@ -117,8 +118,9 @@ fn write_file<S: Reader>(
     send(&mut piece)
 }
 
-/// The sorter's keys are positions, and those of deletions have the user's key behind it: all keys
-/// of one deletion may have the same position.
+/// Adds a change to the sorter, with the value that etcd's file has for it. The sorter's key is its
+/// position. For a deletion the deleted key follows, because all keys of one deletion may have the
+/// same position.
 pub(super) fn push(
     sorter: &mut Sorter,
     KeyChange { kv, sub_revision, deleted }: KeyChange,
@@ -155,6 +157,7 @@ pub(super) fn visit_changes(
         }
         last_main = main;
         last_sub = sub;
+        // Only a deletion has a key behind its position.
         visit(RevisionKey { main, sub, deleted: !key.is_empty() }, value)
     })
 }

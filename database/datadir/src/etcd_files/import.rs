@@ -1,4 +1,8 @@
 //! Makes a replica from a file of etcd.
+//!
+//! An import has two steps. [`EtcdFile::begin_import`] takes the users and the leases, and
+//! [`EtcdFile::import_keys`] takes the history. An interrupted import continues after its last
+//! durable change. The [parent module](super) describes the buckets.
 
 use std::cell::RefCell;
 use std::fs::{File, TryLockError};
@@ -68,7 +72,8 @@ pub struct EtcdFile {
     path: PathBuf,
     file: File,
     without_auth: bool,
-    /// The entries that have only raised the revision of the import. etcd hashes them too.
+    /// The entries found by the import that only raise the revision. They are not imported, but
+    /// etcd's hash includes them.
     pub(crate) marks: RefCell<Vec<KeyChange>>,
 }
 
@@ -111,6 +116,7 @@ impl EtcdFile {
             reader => reader.map_err(|error| etcd_file.damaged(error))?.pages_bytes(),
         };
         let file_bytes = etcd_file.file.metadata().map_err(file_error(path))?.len();
+        // Only a snapshot has a hash, which shows in its length.
         let has_hash = file_bytes % BLOCK_BYTES == DIGEST_BYTES;
         if has_hash && pages_bytes > file_bytes - DIGEST_BYTES {
             return Err(etcd_file.broken("it is cut off"));
@@ -189,6 +195,7 @@ impl EtcdFile {
                 "its users and roles cannot be taken over: {error} (--without-auth leaves them out)"
             ))
         })?;
+        // An interrupted import that has reached the keys has all leases already.
         if importing.last_change().is_some() {
             return Ok(importing);
         }
@@ -211,7 +218,8 @@ impl EtcdFile {
     }
 
     /// Imports the history that `importing` lacks. After an interruption all that was read is
-    /// durable. The new log begins after the file's last entry, or after `index_min`.
+    /// durable. The new log begins after the file's last entry or after `index_min`, whichever is
+    /// later.
     pub fn import_keys<K: Kv>(
         &self,
         mut importing: Importing<K>,
@@ -224,7 +232,8 @@ impl EtcdFile {
         let main_of = |key: &[u8]| RevisionKey::decode(key).map_or(0, |at| at.main);
         let newest = reader.bucket_near(b"key", &[u8::MAX]).map_err(damaged)?.last();
         let newest_revision = newest.transpose().map_err(damaged)?.map_or(0, |(key, _)| main_of(&key));
-        // With the mark of a deletion it is not before any key of that revision and index.
+        // The key of the last entry that an interrupted import has added; empty if there is none.
+        // With the mark of a deletion, it does not sort before any key of that revision and index.
         let done =
             importing.last_change().map(|(main, sub)| RevisionKey { main, sub: sub.into(), deleted: true });
         let done = done.map_or_else(Vec::new, RevisionKey::encode);
@@ -280,6 +289,7 @@ impl EtcdFile {
     pub(super) fn is_compacting(&self) -> Result<bool, RestoreError> {
         let finished = self.value("meta", FINISHED_COMPACTION)?;
         let scheduled = self.value("meta", SCHEDULED_COMPACTION)?;
+        // Encoded revisions sort as numbers do, and a missing one comes first.
         Ok(finished < scheduled)
     }
 
@@ -287,7 +297,8 @@ impl EtcdFile {
         self.read_meta().map(|meta| meta.compacted)
     }
 
-    /// Names all changes that are too large, so that one round of cures is enough.
+    /// Fails if some change is too large. The error names all such changes, so that the operator
+    /// can mend them in one go.
     fn check_limits(&self) -> Result<(), RestoreError> {
         let reader = self.reader()?;
         let mut oversized = Oversized::default();
@@ -303,7 +314,8 @@ impl EtcdFile {
         }
     }
 
-    /// etcd writes the version of its buckets since 3.6. It is empty in the middle of an upgrade.
+    /// Fails if the buckets are of a newer version than this program knows. etcd writes that
+    /// version since 3.6. It is empty in the middle of an upgrade.
     pub(super) fn check_storage_version(&self) -> Result<(), RestoreError> {
         let found = self.value("meta", STORAGE_VERSION)?.unwrap_or_default();
         let found = String::from_utf8_lossy(&found);
@@ -379,7 +391,8 @@ impl EtcdFile {
         Ok(changes)
     }
 
-    /// Alarms are not taken over: they name members of the old cluster.
+    /// Adds a note for each alarm. Alarms are not taken over, because they name members of the old
+    /// cluster.
     fn note_alarms(&self, notes: &mut Vec<String>) -> Result<(), RestoreError> {
         for alarm in self.alarms()? {
             let member = alarm.member_id;
@@ -399,6 +412,7 @@ impl EtcdFile {
 
     fn read_meta(&self) -> Result<Meta, RestoreError> {
         let damaged = |name: &str| self.broken(&format!("its {name} is damaged"));
+        // An index or a term that is missing or 0 counts as 1.
         let number = |name: &str| {
             let Some(value) = self.value("meta", name)? else { return Ok(1) };
             match value[..].try_into().map(u64::from_be_bytes) {
@@ -452,6 +466,7 @@ impl EtcdFile {
     }
 }
 
+/// The numbers in the bucket `meta`: the last applied entry, and the compacted revision.
 struct Meta {
     index: u64,
     term: u64,

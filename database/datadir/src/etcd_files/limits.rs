@@ -6,8 +6,9 @@ use synod_storage::mvcc::KEY_BYTES_MAX;
 
 /// Members send each other an entry as a whole, in messages of at most 16 MiB.
 const ENTRY_BYTES_MAX: usize = 15 << 20;
-/// Further keys are only counted, and longer ones are cut.
+/// The most keys that the refusal names. Further changes are only counted.
 const LISTED_MAX: usize = 100;
+/// The refusal shows only the beginning of a longer key.
 const SHOWN_KEY_BYTES_MAX: usize = 200;
 
 /// Whether a change is beyond a limit. `entry_bytes` is its whole size in the file.
@@ -24,6 +25,7 @@ pub struct Oversized {
 }
 
 impl Oversized {
+    /// Notes a change if it is beyond a limit.
     pub fn check(&mut self, key: &[u8], entry_bytes: usize, revision: i64) {
         if !is_oversized(key, entry_bytes) {
             return;
@@ -56,7 +58,8 @@ impl Oversized {
         if self.unlisted > 0 {
             let _ = write!(text, "\n  and {} more changes", self.unlisted);
         }
-        // etcd keeps a deletion at the compacted revision.
+        // etcd keeps a deletion at the compacted revision, so the advice is to write another key
+        // first.
         Some(
             text + "\nDelete or shorten them in etcd, write any other key, and compact at its revision with --physical",
         )

@@ -104,7 +104,8 @@ impl EtcdLog {
         entries.any(|entry| entry.file_name().to_str().is_some_and(is_etcd_segment))
     }
 
-    /// Reads all files of a log. The database file has the entries up to `applied`.
+    /// Reads all files of a log. The database file has the entries up to `applied`. The observer
+    /// gets no figures here, and can only interrupt.
     pub fn read(directory: &Path, applied: u64, observer: Observer<'_>) -> Result<Self, RestoreError> {
         let mut files = Vec::new();
         for entry in fs::read_dir(directory).map_err(file_error(directory))? {
@@ -128,7 +129,8 @@ impl EtcdLog {
         Ok(log)
     }
 
-    /// Whether the log has every entry after `index` that it knows of.
+    /// Whether the log has no gap after `index`, and reaches the last entry that it knows as
+    /// committed.
     pub fn continues(&self, index: u64) -> bool {
         let reaches_commit = self.committed <= self.last.max(index);
         let has_no_gap = self.last <= index || self.complete_after <= index;
@@ -157,6 +159,7 @@ impl EtcdLog {
             let start = at + PREFIX_BYTES;
             let broken = |found: &str| damaged(path, &format!("the record at byte {at} {found}"));
             rest.advance(PREFIX_BYTES);
+            // A record of the kind `CHECKSUM` only carries the checksum over from the file before.
             let record = Record::decode(rest.split_to(length as usize)).ok().filter(|record| {
                 record.kind == CHECKSUM || record.checksum == crc32c::crc32c_append(checksum, &record.data)
             });
@@ -183,6 +186,7 @@ impl EtcdLog {
         Ok(())
     }
 
+    /// Adds what a record says to this summary.
     fn note(&mut self, record: Record, applied: u64) -> Result<(), prost::DecodeError> {
         match record.kind {
             METADATA => {
@@ -205,6 +209,8 @@ impl EtcdLog {
                 self.has_served |= entry.term > FIRST_TERM;
                 self.term = self.term.max(entry.term);
                 let before = entry.index.saturating_sub(1);
+                // The entry leaves a gap, or begins before all that is known. Either way, the log
+                // is complete from this entry on.
                 if before > self.last || before < self.complete_after {
                     self.complete_after = before;
                 }

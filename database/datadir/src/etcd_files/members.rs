@@ -64,12 +64,14 @@ impl EtcdCluster {
     pub fn read(file: &EtcdFile, log: &EtcdLog, snap: &Path) -> Result<Self, RestoreError> {
         let stored = Self::of_database(file)?;
         let stored_ids = stored.members.keys().chain(&stored.removed).copied().collect();
+        // The newest snapshot that is committed, and from which the log goes on without a gap.
         let marks = log.snapshots.iter().rev();
         let mut marks = marks.filter(|mark| mark.index <= log.committed && log.continues(mark.index));
         let newest_snapshot =
             marks.find_map(|mark| Self::of_snap(snap, *mark).map(|cluster| (mark.index, cluster)));
         let (after, mut cluster) = match newest_snapshot {
             Some(found) => found,
+            // Without a snapshot, a log that has all entries has all changes of the members.
             None if log.continues(0) => (0, Self::default()),
             None => (file.applied()?, stored),
         };
@@ -100,7 +102,8 @@ impl EtcdCluster {
         Ok(cluster)
     }
 
-    /// `None` if the file is missing or damaged, or has no members. etcd skips it too.
+    /// The cluster in a file `*.snap`. `None` if the file is missing or damaged, or has no members.
+    /// etcd skips such a file too.
     fn of_snap(directory: &Path, mark: SnapshotMark) -> Option<Self> {
         let bytes = fs::read(directory.join(format!("{:016x}-{:016x}.snap", mark.term, mark.index))).ok()?;
         let file = SnapFile::decode(Bytes::from(bytes)).ok()?;
@@ -139,7 +142,8 @@ impl EtcdCluster {
         let wanted = EtcdMember::of(&json);
         let has_url = |member: &EtcdMember| member.peer_urls.iter().any(|url| wanted.peer_urls.contains(url));
         let is_url_taken = self.members.iter().any(|(other, member)| *other != id && has_url(member));
-        // The limit is 1 unless a flag raised it. Then the database file has the further learners.
+        // etcd allows one learner, unless a flag has raised that limit. Then the database file has
+        // the further learners.
         let is_one_too_many = wanted.is_learner
             && self.members.values().any(|member| member.is_learner)
             && !stored_ids.contains(&id);

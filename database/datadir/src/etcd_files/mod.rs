@@ -47,7 +47,7 @@ pub use take_over::{
     take_over_etcd, take_over_etcd_with,
 };
 
-/// etcd creates all of them, in this order.
+/// The buckets, in the order of their names. etcd creates all of them.
 const BUCKETS: &[&str] = &[
     "alarm",
     "auth",
@@ -84,7 +84,9 @@ struct Lease {
 /// A key of the bucket `key`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RevisionKey {
+    /// The revision.
     main: i64,
+    /// The index of the change within that revision.
     sub: i64,
     deleted: bool,
 }

@@ -58,8 +58,8 @@ pub fn warn_of_log(file: &EtcdFile, path: &Path) -> Option<String> {
     })
 }
 
-/// Applies the changes of keys and leases that the file lacks. Returns `false` if it is unknown
-/// whether etcd has permitted one of them.
+/// Applies the changes of keys and leases that the file lacks. Stops and returns `false` if it is
+/// unknown whether etcd has permitted one of them.
 pub fn apply<K: Kv>(
     file: &EtcdFile,
     log: &EtcdLog,
@@ -81,6 +81,7 @@ pub fn apply<K: Kv>(
                 let caller = caller(header, operation, users_revision);
                 let permits =
                     |operation| founding.permits(&caller, operation).map_err(|error| file.refused(error));
+                // If only the lenient check permits it, the outcome depends on etcd's version.
                 let lenient = as_checked_by_early_versions(operation);
                 if permits(&**operation)? {
                     founding.apply(operation).map_err(|error| file.refused(error))?;
@@ -97,7 +98,7 @@ pub fn apply<K: Kv>(
 }
 
 /// The part of a transaction that all versions of etcd check. 3.5.16 skips nested transactions, and
-/// the leases and previous values of puts.
+/// the leases and previous values of puts. `None` for any other operation.
 fn as_checked_by_early_versions(operation: &Operation) -> Option<Operation> {
     let Operation::Txn(txn) = operation else { return None };
     let mut txn = txn.clone();
@@ -113,6 +114,7 @@ fn as_checked_by_early_versions(operation: &Operation) -> Option<Operation> {
     Some(Operation::Txn(txn))
 }
 
+/// Whether etcd refuses an operation while this alarm is raised.
 fn forbids(alarm: &AlarmMember, operation: &Operation) -> bool {
     let grows = match operation {
         Operation::Put(_) | Operation::LeaseGrant { .. } => true,
@@ -131,6 +133,7 @@ fn caller(header: &Header, operation: &Operation, users_revision: u64) -> Caller
         Operation::Compact { .. } | Operation::LeaseGrant { .. } => Caller::Member,
         // A lease that has expired is revoked in the name of root, at any revision.
         Operation::LeaseRevoke { .. } => Caller::certified(&header.user),
+        // etcd refuses a request that was accepted before the last change of the users.
         _ if header.users_revision < users_revision => Caller::Nobody,
         _ => Caller::certified(&header.user),
     }

@@ -2,6 +2,9 @@
 //!
 //! An entry has a change of the members, a request of the API of etcd 3, or one of the API of
 //! etcd 2. Up to 3.5, members publish their names with the latter.
+//!
+//! The messages are etcd's protocol buffers, with only the fields that are needed here. One entry
+//! is decoded as several of them in turn.
 
 use bytes::Bytes;
 use prost::{DecodeError, Message};
@@ -14,6 +17,7 @@ use crate::requests;
 
 /// The kind of an entry that changes the members.
 pub const CONFIGURATION: i32 = 1;
+/// The methods of the API of etcd 2. Only they show that an entry is such a request.
 const V2_METHODS: [&str; 5] = ["PUT", "POST", "DELETE", "QGET", "SYNC"];
 
 /// An entry of etcd's log.
@@ -42,6 +46,7 @@ pub enum Request {
     Alarm(pb::AlarmRequest),
 }
 
+/// Raft's change of the configuration. `members.rs` has the values of `kind`.
 #[derive(Clone, PartialEq, Message)]
 pub struct MemberChange {
     #[prost(int32, tag = "2")]
@@ -149,8 +154,8 @@ pub enum Change {
 }
 
 impl Request {
-    /// The request of an entry. `None` if it changes nothing, or only the database file and that
-    /// has applied it.
+    /// The request of an entry. `None` if it changes nothing. If the database file has applied the
+    /// entry (`is_applied`), also `None` for a request that changes only that file.
     pub fn decode(entry: &Entry, is_applied: bool) -> Result<Option<Request>, DecodeError> {
         let data = || entry.data.clone();
         if entry.kind == CONFIGURATION {

@@ -32,6 +32,7 @@ pub struct Sorter {
     directory: PathBuf,
     memory_bytes_max: usize,
     entries: Vec<Entry>,
+    /// The memory that `entries` takes.
     bytes: usize,
     file: Option<File>,
     /// Where each run ends in the file.
@@ -87,7 +88,7 @@ impl Sorter {
 
 /// Entries in the order of their keys. They can be read several times.
 pub struct Sorted {
-    /// The last run.
+    /// The last run, which has stayed in memory.
     entries: Vec<Entry>,
     file: Option<File>,
     ends: Vec<u64>,

@@ -68,7 +68,7 @@ pub struct TakenOver {
 }
 
 /// Why the data of an etcd is not taken over. etcd's files are unchanged, but those of an earlier
-/// take-over may have got a number.
+/// take-over may have been renamed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TakeOverError {
@@ -150,9 +150,9 @@ impl From<RestoreError> for TakeOverError {
     }
 }
 
-/// Whether a directory has the data of an etcd. One that is started in a member's directory ends at
-/// once, because it cannot read the log. The empty database file that it leaves there, without a
-/// log, does not count.
+/// Whether a directory has the data of an etcd. An etcd that is started in the directory of a
+/// member of Synod ends at once, because it cannot read the log. The empty database file that it
+/// leaves there, without a log, does not count.
 pub fn has_data_of_etcd(data_dir: &Path) -> bool {
     let member = data_dir.join("member");
     let has_file = placeholder::path(&member).exists();
@@ -225,7 +225,7 @@ pub(super) fn check_movable(
     let probe = member.with_file_name(PROBE);
     let content = probe.join(PROBE);
     fs::create_dir_all(&content).map_err(file_error(&probe))?;
-    // A file system that breaks the rule must not cost the data.
+    // If a file system breaks that rule and does rename it, it is renamed back.
     let renamed = rename(member, &probe).and_then(|()| rename(&probe, member));
     let _ = fs::remove_dir(&content).and_then(|()| fs::remove_dir(&probe));
     match renamed.map_err(|error| error.kind()) {
@@ -253,8 +253,11 @@ fn note_about(id: u64, member: &EtcdMember) -> String {
 /// The directories of a take-over.
 struct TakeOver<'a> {
     data_dir: &'a Path,
+    /// The folder `member`, which has etcd's files until the last step.
     member: PathBuf,
+    /// The path of [`FRESH`].
     fresh: PathBuf,
+    /// The path of [`KEPT`].
     kept: PathBuf,
     wal_dir: Option<LogDirectory>,
     is_forced: bool,
@@ -276,6 +279,7 @@ impl<'a> TakeOver<'a> {
 
     fn run(&self, observer: Observer<'_>) -> Result<Option<TakenOver>, TakeOverError> {
         let taken = |revision, notes| Ok(Some(TakenOver { revision, kept: self.kept.clone(), notes }));
+        // A crash came after etcd's directory was renamed, and before the new one took its place.
         if !self.member.exists() && identity::exists(&self.fresh) && self.kept.exists() {
             self.move_in()?;
             return taken(None, Vec::new());
@@ -283,6 +287,7 @@ impl<'a> TakeOver<'a> {
         if !has_data_of_etcd(self.data_dir) {
             return Ok(None);
         }
+        // After such a crash, etcd has been started and has made a new `member`.
         if identity::exists(&self.fresh) && self.kept.exists() {
             return Err(TakeOverError::Kept(self.kept.clone()));
         }
@@ -347,7 +352,7 @@ impl<'a> TakeOver<'a> {
             return Ok(None);
         }
 
-        // Its hash is behind snapshots only.
+        // Only a snapshot ends with a hash, and a member's database file does not.
         let options = RestoreOptions { skip_hash_check: true, ..RestoreOptions::default() };
         let Some(file) = EtcdFile::open(&path, options, &mut Vec::new())? else {
             return Err(RestoreError::broken(&path, "it is something else").into());
@@ -357,6 +362,7 @@ impl<'a> TakeOver<'a> {
 
         let applied = file.applied()?;
         let log = log_path.map(|path| EtcdLog::read(path, applied, observer)).transpose()?;
+        // etcd has created its files, but has stored nothing in them.
         if log.as_ref().is_none_or(|log| log.last.max(log.committed) == 0) && file.is_blank()? {
             return Ok(None);
         }
@@ -389,7 +395,8 @@ impl<'a> TakeOver<'a> {
         let others = || cluster.members.iter().filter(|(id, _)| **id != log.member_id);
         let voters: Vec<&EtcdMember> =
             others().map(|(_, member)| member).filter(|member| !member.is_learner).collect();
-        // With two voters, each has every committed entry. The one that served first continues.
+        // This member has every committed entry if it is the only voter, or one of two. It may
+        // continue alone with that only if the other voter has never started, and so has no name.
         let has_all = voters.is_empty() || matches!(voters[..], [other] if other.name.is_empty());
         if log.has_served && !has_all {
             return Err(TakeOverError::Several {
@@ -437,6 +444,7 @@ impl<'a> TakeOver<'a> {
         }));
         let configuration = list.configuration();
         let has_learners = !configuration.learners.is_empty();
+        // Without a stored list, all members would count as voters.
         if has_learners {
             founding.list_members(list.members);
         }

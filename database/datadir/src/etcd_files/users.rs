@@ -46,8 +46,8 @@ pub fn access_of(permission: &Permission) -> Access {
     }
 }
 
-/// The changes that make a role of an entry of `authRoles`. etcd may keep several permissions for
-/// one range, and permits what any of them does.
+/// The changes that create the role in an entry of `authRoles`. etcd may keep several permissions
+/// for one range, and permits what any of them does.
 pub fn decode_role(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> {
     let Role { name, permissions } = Role::decode(value)?;
     let mut united = BTreeMap::new();
@@ -67,7 +67,7 @@ pub fn decode_role(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> 
     Ok(std::iter::once(UserChange::AddRole(name)).chain(granted).collect())
 }
 
-/// The changes that make a user of an entry of `authUsers`.
+/// The changes that create the user in an entry of `authUsers`.
 pub fn decode_user(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> {
     let User { name, password, roles, options } = User::decode(value)?;
     let has_none = options.is_some_and(|options| options.no_password);
@@ -77,7 +77,7 @@ pub fn decode_user(value: Bytes) -> Result<Vec<UserChange>, prost::DecodeError> 
     Ok(std::iter::once(add).chain(granted).collect())
 }
 
-/// Writes the entries of a bucket, if it is one of these.
+/// Writes the entries of a bucket, if it is one of the three about users and roles.
 pub fn write<E>(bucket: &str, buckets: &mut Buckets<'_, E>, auth: &AuthState) -> Result<(), E> {
     let version = auth.version();
     match bucket {
