@@ -9,7 +9,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use prost::Message;
 
 use super::import::{ImportProgress, Observer, interrupted};
@@ -145,45 +145,32 @@ impl EtcdLog {
     fn read_file(&mut self, path: &Path, applied: u64, is_last: bool) -> Result<(), RestoreError> {
         let file = Bytes::from(fs::read(path).map_err(file_error(path))?);
         let mut checksum = 0;
-        let mut rest = file.clone();
-        while let Some(prefix) = rest.first_chunk::<PREFIX_BYTES>() {
-            let prefix = u64::from_le_bytes(*prefix);
-            let padding = if prefix & IS_PADDED != 0 { (prefix >> LENGTH_BITS) & PADDING_MASK } else { 0 };
-            let length = prefix & ((1 << LENGTH_BITS) - 1);
-            if length == 0 || length + padding > (rest.len() - PREFIX_BYTES) as u64 {
-                // The end, or a record that was being written when the machine failed.
-                break;
-            }
-
-            let at = file.len() - rest.len();
-            let start = at + PREFIX_BYTES;
+        let mut at = 0;
+        while let Some(frame) = Frame::at(&file, at) {
             let broken = |found: &str| damaged(path, &format!("the record at byte {at} {found}"));
-            rest.advance(PREFIX_BYTES);
-            // A record of the kind `CHECKSUM` only carries the checksum over from the file before.
-            let record = Record::decode(rest.split_to(length as usize)).ok().filter(|record| {
-                record.kind == CHECKSUM || record.checksum == crc32c::crc32c_append(checksum, &record.data)
-            });
-            rest.advance(padding as usize);
-            let Some(record) = record else {
-                // A write that was cut off leaves the zeros of the file from some sector on.
-                let last_sector = (start + length as usize - 1) / SECTOR_BYTES * SECTOR_BYTES;
-                if file[last_sector.max(start)..].iter().all(|byte| *byte == 0) {
-                    break;
-                }
-                // A disk may also lose any sector of a write, and keep later ones. That cannot be
-                // the cause if etcd has applied a later entry, which it syncs first.
-                let reaches_applied =
-                    self.snapshots.iter().map(|mark| mark.index).fold(self.last, u64::max) >= applied;
-                if is_last && reaches_applied && has_blank_sector(&file, start..file.len() - rest.len()) {
-                    tracing::warn!(path = %path.display(), at, "ignored a torn write at the end of etcd's log");
-                    break;
-                }
-                return Err(broken("does not fit its checksum"));
+            let Some(record) = frame.record(&file, checksum) else {
+                return match frame.flaw(&file, checksum) {
+                    Flaw::Unwritten => Ok(()),
+                    // A lost sector cannot be the cause if etcd has applied a later entry, which it
+                    // syncs first.
+                    Flaw::BlankSector if is_last && self.reaches(applied) => {
+                        tracing::warn!(path = %path.display(), at, "ignored a torn write at the end of etcd's log");
+                        Ok(())
+                    }
+                    Flaw::WrongLength => Err(broken("has a wrong length")),
+                    Flaw::BlankSector | Flaw::WrongChecksum => Err(broken("does not fit its checksum")),
+                };
             };
             checksum = record.checksum;
             self.note(record, applied).map_err(|error| broken(&format!("has unknown data: {error}")))?;
+            at = frame.end();
         }
         Ok(())
+    }
+
+    /// Whether the records so far have the entry `index`, or a snapshot that includes it.
+    fn reaches(&self, index: u64) -> bool {
+        self.last >= index || self.snapshots.iter().any(|mark| mark.index >= index)
     }
 
     /// Adds what a record says to this summary.
@@ -229,12 +216,117 @@ impl EtcdLog {
     }
 }
 
+/// The place of a record in its file, as its prefix gives it. It may reach beyond the file.
+struct Frame {
+    /// The offset of the record, behind the prefix.
+    start: usize,
+    length: usize,
+    /// The number of zeros behind the record.
+    padding: usize,
+}
+
+/// Why a frame has no sound record.
+enum Flaw {
+    /// The log ends here, or in a record that was being written when the machine failed.
+    Unwritten,
+    /// The frame has a sector of zeros, and data follows. A disk may lose any sector of a write
+    /// that is not synced, and keep later ones.
+    BlankSector,
+    /// The prefix is damaged. No checksum covers it.
+    WrongLength,
+    WrongChecksum,
+}
+
+impl Frame {
+    /// The frame whose prefix begins at `offset`; `None` at the end of the file.
+    fn at(file: &[u8], offset: usize) -> Option<Frame> {
+        let prefix = u64::from_le_bytes(*file.get(offset..)?.first_chunk::<PREFIX_BYTES>()?);
+        let padding = if prefix & IS_PADDED != 0 { (prefix >> LENGTH_BITS) & PADDING_MASK } else { 0 };
+        // A greater length reaches beyond the file just as well, and could overflow.
+        let length = (prefix & ((1 << LENGTH_BITS) - 1)).min(file.len() as u64);
+        Some(Frame { start: offset + PREFIX_BYTES, length: length as usize, padding: padding as usize })
+    }
+
+    /// The offset of the next prefix.
+    fn end(&self) -> usize {
+        self.start + self.length + self.padding
+    }
+
+    /// The record, if it is sound. `checksum` is that of the record before it.
+    fn record(&self, file: &Bytes, checksum: u32) -> Option<Record> {
+        // Damage to the count of zeros would leave the record sound, and misplace the next frame.
+        let is_aligned = self.end().is_multiple_of(PREFIX_BYTES);
+        if self.length == 0 || self.end() > file.len() || !is_aligned {
+            return None;
+        }
+        let record = Record::decode(file.slice(self.start..self.start + self.length)).ok()?;
+        // A record of the kind `CHECKSUM` only carries the checksum over from the file before.
+        (record.kind == CHECKSUM || record.follows(checksum)).then_some(record)
+    }
+
+    /// Says why [`Frame::record`] has found none.
+    fn flaw(&self, file: &[u8], checksum: u32) -> Flaw {
+        let body = &file[self.start..];
+        if self.length == 0 {
+            let prefix = self.start - PREFIX_BYTES;
+            let sector_end = self.start.next_multiple_of(SECTOR_BYTES).min(file.len());
+            return if is_blank(body) {
+                Flaw::Unwritten
+            } else if is_blank(&file[prefix..sector_end]) {
+                Flaw::BlankSector
+            } else {
+                Flaw::WrongLength
+            };
+        }
+        if Record::leading(body).is_some_and(|record| record.follows(checksum)) {
+            return Flaw::WrongLength;
+        }
+        if self.end() > file.len() {
+            return Flaw::Unwritten;
+        }
+
+        // A write that was cut off leaves the zeros of the file from some sector on.
+        let last_sector = (self.start + self.length - 1) / SECTOR_BYTES * SECTOR_BYTES;
+        if is_blank(&file[last_sector.max(self.start)..]) {
+            Flaw::Unwritten
+        } else if has_blank_sector(file, self.start..self.end()) {
+            Flaw::BlankSector
+        } else {
+            Flaw::WrongChecksum
+        }
+    }
+}
+
+impl Record {
+    /// The record with data at the start of `bytes`, measured by its own fields, without a prefix.
+    fn leading(bytes: &[u8]) -> Option<Record> {
+        // Each of the three fields begins with a tag of one byte and a varint. The last varint is
+        // the length of the data.
+        let mut rest = bytes;
+        let mut varint = 0;
+        for _ in 0..3 {
+            rest = rest.get(1..)?;
+            varint = prost::decode_length_delimiter(&mut rest).ok()?;
+        }
+        let length = (bytes.len() - rest.len()).checked_add(varint)?;
+        Record::decode(bytes.get(..length)?).ok().filter(|record| !record.data.is_empty())
+    }
+
+    /// Whether its checksum continues that of the record before it.
+    fn follows(&self, checksum: u32) -> bool {
+        self.checksum == crc32c::crc32c_append(checksum, &self.data)
+    }
+}
+
 /// Whether a part of a file has only zeros in one of the sectors that it touches.
 fn has_blank_sector(file: &[u8], part: Range<usize>) -> bool {
     let first_bytes = part.len().min(SECTOR_BYTES - part.start % SECTOR_BYTES);
     let (first, others) = file[part].split_at(first_bytes);
-    let is_blank = |sector: &[u8]| sector.iter().all(|byte| *byte == 0);
     is_blank(first) || others.chunks(SECTOR_BYTES).any(is_blank)
+}
+
+fn is_blank(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
 }
 
 fn damaged(path: &Path, found: &str) -> RestoreError {

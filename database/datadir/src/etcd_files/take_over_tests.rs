@@ -560,6 +560,38 @@ fn a_damaged_log_is_refused_and_a_torn_one_is_not() {
     assert_eq!(etcd.keys(), ["a=one", "b=two"]);
 }
 
+#[test]
+fn a_flipped_bit_in_the_length_of_a_record_does_not_end_the_log() {
+    let mut etcd = Etcd::served(1);
+    etcd.request("", write("acknowledged", &"v".repeat(2_000)));
+    etcd.request("", write("after", "it"));
+    etcd.write();
+    let mut whole = etcd.log_file();
+    // etcd allocates its files ahead of need.
+    whole.resize(1 << 16, 0);
+    let prefix_at = |at: usize| u64::from_le_bytes(*whole[at..].first_chunk().expect("eight bytes"));
+    let length_at = |at: usize| prefix_at(at) as u32 as usize;
+    let mut at = 0;
+    while length_at(at) < 2_000 {
+        at += 8 + length_at(at).next_multiple_of(8);
+    }
+
+    assert!(prefix_at(at) >> 63 == 1, "expected a padded record, so that the bits 56 to 58 count");
+    let flipped = (0..59).map(|bit| prefix_at(at) ^ (1 << bit));
+    for prefix in flipped.chain([0]) {
+        let mut damaged = whole.clone();
+        damaged[at..at + 8].copy_from_slice(&prefix.to_le_bytes());
+        etcd.put_file(&format!("member/wal/{SEGMENT}"), &damaged);
+        let refusal = etcd.refusal().to_string();
+        assert!(refusal.contains(&format!("byte {at} has a wrong length")), "{prefix:x}: {refusal}");
+    }
+
+    // A file that ends within its last record was being extended.
+    etcd.put_file(&format!("member/wal/{SEGMENT}"), &whole[..at + 1_000]);
+    take_over_etcd(etcd.directory.path()).expect("taken over");
+    assert_eq!(etcd.keys(), ["a=one", "b=two"]);
+}
+
 // Guarantee (configuration): An import drops etcd's last write if a power failure has lost any
 // sector of it.
 #[test]
