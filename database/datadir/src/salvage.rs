@@ -154,7 +154,10 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
             "it holds only some shards: run `synod snapshot save` against the other members",
         );
     }
-    crate::outcomes::recall(&mut replica, &member, &writes, lives.stopped_at);
+    // The note of an orderly stop counts only if the log has not grown since. A damaged end does
+    // not show that it has.
+    let stopped_at = lives.stopped_at.filter(|noted| log.found.records.is_none_or(|found| found <= *noted));
+    crate::outcomes::recall(&mut replica, &member, &writes, stopped_at);
     let through = match end {
         LogEnd::Committed => lives.committed,
         LogEnd::Last => last_entry(&writes).unwrap_or(lives.committed),
@@ -185,6 +188,7 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
 
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
     write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;
+    fs::File::open(&parent).and_then(|directory| directory.sync_all()).map_err(directory_error(&parent))?;
     let all = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
     let revision = salvaged.view().revision();
     let keys = salvaged.view().range(&all)?.count as u64;

@@ -3,6 +3,7 @@
 
 use std::cell::Cell;
 use std::fs::{self, File};
+use std::io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -88,8 +89,19 @@ pub fn save(context: &Context, arguments: &SaveArguments) -> Result<Exit, Failur
         let _ = fs::remove_file(&part);
     }
     saved?;
+    sync_name(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     context.printer().line(format_args!("Snapshot saved at {}", path.display()))?;
     Ok(Exit::Fine)
+}
+
+/// Makes the name of a file durable, by a sync of its directory.
+fn sync_name(file: &Path) -> io::Result<()> {
+    match File::open(file.with_file_name(".")).and_then(|directory| directory.sync_all()) {
+        // A user may be allowed to write to a directory without reading it, and some network file
+        // systems cannot sync one.
+        Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => Ok(()),
+        result => result,
+    }
 }
 
 /// Names the lost shards to the user, and returns the header that names them to the member; `None`
