@@ -129,8 +129,8 @@ impl Planner {
         moves.retain(|the_move| best.shares[the_move.to].member.takes <= Takes::IfNeeded);
 
         let Span { start, end } = situation.map.span(rank);
-        // Whether the shard takes more than a quarter of this member's quota.
-        let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.quota_bytes / 4;
+        // Whether the shard takes more than a quarter of the room that this member has in all.
+        let is_filled = |at: &usize| piece.bytes > layout.shares[*at].member.limit_bytes() / 4;
         let is_one_key = end == Some(successor(&start)) && layout.targets[rank].iter().any(is_filled);
         Some(if aim == Aim::Room && is_one_key {
             Obstacle::SingleKey
