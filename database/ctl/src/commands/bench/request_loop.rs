@@ -275,7 +275,8 @@ impl RequestLoop {
         let _ = client.complete(None);
         self.measurement.failed(reason);
         let intended = self.plan.next_start(now + PAUSE_AFTER_ERROR);
-        self.wait(client, intended.max(now + PAUSE_AFTER_ERROR), intended);
+        let until = intended.min(self.plan.until).max(now + PAUSE_AFTER_ERROR);
+        self.wait(client, until, intended);
     }
 
     /// Gives each client the time of its next request. If that is beyond the end of the plan, the
