@@ -1,5 +1,17 @@
 //! The replicated state of a [move](crate::moving) from another cluster, the *source*, and the
 //! entries that change it. The source of a standby keeps its fences here too.
+//! `replica/state/mirror.rs` applies the entries.
+//!
+//! The *copy* is what this cluster has of the source. It begins with a *base*, the versions up to
+//! the source's compacted revision, which arrives in numbered pages. Each later revision is then
+//! repeated by one entry.
+//!
+//! An entry may reach the log late, so each names the *epoch* in which it was decided. The epoch
+//! rises with each new phase. A *stage* is a series of epochs that differ only by attempts at a
+//! switch or a return. Some steps count only in their own epoch, and the others throughout their
+//! stage.
+//!
+//! Several details exist for members of version 0.1.4, which know only the earlier steps.
 
 pub(crate) mod named_grants;
 
@@ -23,12 +35,13 @@ pub(crate) const HISTORY_TOPIC: &str = "history";
 /// The topic of the note on a second cluster that may take changes.
 pub(crate) const RIVAL_TOPIC: &str = "rival";
 
-/// The time to live of a lease that only a key has named so far.
+/// Stands for the time to live of a lease that is known only from a key that is attached to it.
 pub(crate) const UNKNOWN_TTL: i64 = 0;
-/// The seconds that such a lease gets where it needs some.
+/// The seconds that such a lease gets when it must have a real time to live.
 pub(crate) const GUESSED_TTL: i64 = 60;
-/// After so many rounds without a renewal, a noted witness is no proof. A round takes two election
-/// timeouts, and a change of either cluster's leader may cost one or two.
+/// A standby's leader renews its witness at the primary in *rounds*, and notes each renewal in its
+/// own log. After so many rounds without a renewal, the noted witness is no proof. A round takes
+/// two election timeouts, and a change of either cluster's leader may cost one or two.
 pub(crate) const MISSED_ROUNDS_MAX: u32 = 5;
 
 /// The phase of a move.
@@ -54,7 +67,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Whether requests have to look at the phase.
+    /// Whether a move has begun and is not finished, so that requests have to look at the phase.
     pub fn is_under_way(self) -> bool {
         !matches!(self, Phase::Idle | Phase::Finished)
     }
@@ -64,7 +77,7 @@ impl Phase {
         self.passes_reads_on() || matches!(self, Phase::Following | Phase::Switching)
     }
 
-    /// Whether the keys in this cluster's store must not be shown.
+    /// Whether reads go to the source, because the keys in this cluster's store must not be shown.
     pub fn passes_reads_on(self) -> bool {
         matches!(self, Phase::Copying | Phase::Stale)
     }
@@ -74,7 +87,8 @@ impl Phase {
         !self.is_under_way() || self == Phase::Leading
     }
 
-    /// The phase after a switch or a return was abandoned.
+    /// The phase to which the move goes back if a switch or a return is abandoned. Any other phase
+    /// is *at rest*, and stays.
     pub fn at_rest(self) -> Phase {
         match self {
             Phase::Switching => Phase::Following,
@@ -110,7 +124,8 @@ pub struct Users {
     pub changes: Vec<UserChange>,
 }
 
-/// The last word of a standby at its primary. Of two, the greater one counts.
+/// A standby's newest instruction about the fence at its primary. Requests may arrive out of order,
+/// so the greater of two counts: that of the later epoch, and within an epoch the raised one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Fence {
     /// The standby's epoch.
@@ -119,13 +134,15 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// An operator has lifted it, and that standby cannot raise it again.
+    /// A fence that an operator has lifted by force. No epoch is later, so that standby cannot
+    /// raise it again.
     pub const OVERRULED: Fence = Fence { epoch: u32::MAX, is_raised: false };
-    /// A fence that an operator has raised. A standby's first epoch is later.
+    /// A fence that an operator has raised. Those of standbys have later epochs.
     pub(crate) const BY_HAND: Fence = Fence { epoch: 0, is_raised: true };
 }
 
-/// What protects the last copy of a standby. It is stored apart, so 0.1.4 still opens the store.
+/// The facts that keep a standby from giving up what may be the last copy of its primary. They are
+/// stored apart from the [`MoveState`], so 0.1.4 still opens the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Proofs {
     /// The revision in the witness that the primary has confirmed (`moving/witness.rs`).
@@ -138,9 +155,11 @@ pub struct Proofs {
 /// A replica's count of the leader's rounds, each of which should renew the witness.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rounds {
-    /// Those that have left the copy ahead of its noted witness, up to [`MISSED_ROUNDS_MAX`].
+    /// The rounds since the last noted witness that have left the copy ahead of it, up to
+    /// [`MISSED_ROUNDS_MAX`].
     pub missed: u32,
-    /// What the last counted one has set [`MoveState::complete`] to. 0.1.4 counts none.
+    /// The value of [`MoveState::complete`] after the last counted round. 0.1.4 counts none, so a
+    /// difference shows that it has applied rounds.
     pub last: Option<(u64, Duration)>,
 }
 
@@ -163,9 +182,10 @@ impl Proofs {
 pub struct MoveState {
     /// It decides which cluster makes the changes.
     pub phase: Phase,
-    /// It rises with each new phase.
+    /// A number that rises with each new phase.
     pub epoch: u32,
-    /// The epoch since which [`Phase::at_rest`] and the copy have been the same.
+    /// The epoch in which the present stage began. Since then, [`Phase::at_rest`] has been the
+    /// same, and no new copy has begun.
     pub stage: u32,
     /// The number of completed switches and returns.
     pub handovers: u32,
@@ -179,22 +199,26 @@ pub struct MoveState {
     pub term: u64,
     /// The number of the base's next page; `None` when it has all of them.
     pub(crate) next_page: Option<u32>,
-    /// The entries with which a restore has raised the source's revision. They count in its hash.
+    /// The changes without a key with which a restore has raised the source's revision. They count
+    /// in its hash. They are unrelated to the marks of times.
     pub marks: Vec<KeyChange>,
     /// The source's revision of the users that this cluster has.
     pub(crate) users_revision: u64,
     /// The order that the leader is carrying out.
     pub order: Option<Order>,
-    /// Why the last order has failed.
+    /// Why the last order has failed, or why the present stage began, as for a stale copy. Empty if
+    /// there is no reason.
     pub refusal: String,
     /// The leader's progress and problems, by topic.
     pub notes: BTreeMap<String, String>,
-    /// The revision at which both hashes were last equal, and the time in seconds since 1970.
+    /// The revision at which the hashes of both clusters were last equal, and the time of that in
+    /// seconds since 1970. `None` before the first comparison, and whenever the clusters may
+    /// differ.
     pub equal: Option<(Revision, u64)>,
     /// Whether the source is a Synod that keeps its clients, the *primary*.
     pub is_standby: bool,
-    /// The last time up to which a standby has had all changes, in seconds since 1970, and how long
-    /// it took to learn that and to get them.
+    /// The last time up to which a standby is known to have all changes of its primary, in seconds
+    /// since 1970, and how long after that time it had them.
     pub complete: Option<(u64, Duration)>,
     /// The last revision before a forced switch. The other cluster may have had later ones.
     pub forced_at: Option<Revision>,
@@ -202,11 +226,11 @@ pub struct MoveState {
     pub(crate) fences: BTreeMap<u32, Fence>,
     /// What protects the last copy.
     pub proofs: Proofs,
-    /// The grants that members have copied, if their clients have chosen the ids.
+    /// The grants of leases with ids that clients have chosen, which members have copied.
     pub(crate) grants: NamedGrants,
 }
 
-/// An entry of the log. It is refused if the move has gone on since `epoch`.
+/// An entry of the log about a move. It is refused if the move has gone on too far since `epoch`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct MoveChange {
     pub(crate) epoch: u32,
@@ -215,9 +239,10 @@ pub struct MoveChange {
     pub(crate) step: Step,
 }
 
+/// What an entry does. A standby also sends steps to its primary, as its requests.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
-    /// Empties the store for a new copy.
+    /// Empties the store for a new copy, whose base reaches up to the revision `compacted`.
     Begin {
         id: u32,
         cluster_id: u64,
@@ -231,40 +256,46 @@ pub(crate) enum Step {
         page: u32,
         changes: Vec<KeyChange>,
     },
-    /// The operation that leads to a revision, or a compaction.
+    /// Repeats the operation that has made `revision` in the other cluster, or a compaction at that
+    /// revision.
     Mirror {
         revision: Revision,
         operation: Operation,
     },
-    /// Leases with their seconds to live, or with none if they have ended.
+    /// Sets leases, each with its seconds to live, or with `None` if it has ended.
     Leases(Vec<(LeaseId, Option<i64>)>),
     /// As `Leases`, for a grant whose client has chosen the id. See [`NamedGrants`].
     NamedGrant {
         id: LeaseId,
         ttl_seconds: i64,
     },
-    /// As `Leases`, but it skips the ids of the named grants after the first `grants`.
+    /// As `Leases`, but it skips the ids of named grants that came after their count was `grants`.
     LeasesSince {
         grants: u64,
         leases: Vec<(LeaseId, Option<i64>)>,
     },
+    /// Replaces the users and roles by those of the source.
     Users(Users),
+    /// Records the source's id and term. The recorded term does not go down.
     Identify {
         cluster_id: u64,
         term: u64,
     },
+    /// See [`MoveState::equal`].
     Equal {
         revision: Revision,
         at: u64,
     },
     /// The source has changed by itself while this cluster leads.
     Unequal,
-    /// An empty text removes the note.
+    /// Shows a text to the operator. An empty text removes the note.
     Note {
         topic: String,
         text: String,
     },
+    /// Stores an operator's order for the leader.
     Order(Order),
+    /// Drops the order, and sets [`MoveState::refusal`].
     Refuse(String),
     /// A new phase, with the reason if it is `Stale`.
     Enter(Phase, String),
@@ -275,11 +306,12 @@ pub(crate) enum Step {
     },
     /// See [`MoveState::complete`].
     Complete(u64, Duration),
-    /// A standby raises or lifts its fence.
+    /// A standby raises (`true`) or lifts its fence.
     Fence(bool),
-    /// A standby that already leads raises its fence in place of one by hand.
+    /// A standby that already leads replaces a fence that an operator has raised by its own.
     TakeFence,
-    /// While this cluster leads, it keeps the history from the revision that the source has.
+    /// While this cluster leads, it retains the history from this revision on, which the source
+    /// has. A return needs that history.
     HoldWayBack(Revision),
     /// A standby or a fenced primary begins to lead without the other cluster. It skips and
     /// compacts this many revisions, so that clients do not keep what the other one has told them.
@@ -290,14 +322,15 @@ pub(crate) enum Step {
     ForceStale {
         skipped: u64,
     },
-    /// A standby leaves its witness at its primary, if that has one of at least the revision
-    /// `least`.
+    /// A standby leaves its witness at its primary. With `least`, the primary takes it only if it
+    /// has an earlier witness of at least that revision. `holds_history` asks it to retain the
+    /// history from `revision` on.
     Witness {
         revision: Revision,
         least: Option<Revision>,
         holds_history: bool,
     },
-    /// A standby asks for its witness. This is no entry.
+    /// A standby asks for its witness. This step never enters a log.
     AskWitness,
     /// As `AskWitness`, and also for the changes from a revision on, which may be compacted.
     AskHistory(Revision),
@@ -424,7 +457,7 @@ impl MoveState {
         MoveState::load(|name| view.meta(name))
     }
 
-    /// The standby whose fence is raised.
+    /// The id of the standby whose fence is raised. A fence by hand has a random id.
     pub(crate) fn fenced_by(&self) -> Option<u32> {
         self.fences.iter().find_map(|(id, fence)| fence.is_raised.then_some(*id))
     }
@@ -454,7 +487,7 @@ impl MoveState {
         self.notes.get(HISTORY_TOPIC).map(String::as_str)
     }
 
-    /// The words for a second cluster that may take changes after a forced switch.
+    /// The warning about a second cluster that may take changes after a forced switch.
     pub fn rival(&self) -> Option<&str> {
         self.notes.get(RIVAL_TOPIC).map(String::as_str)
     }
@@ -510,6 +543,9 @@ impl MoveState {
         }
     }
 
+    /// Whether a primary takes a step of the standby `id`. A fence must not be older than the known
+    /// one, and `None` is below all fences. Revisions and leases need the raised fence of their own
+    /// epoch.
     fn accepts_from_standby(&self, id: u32, epoch: u32, step: &Step) -> bool {
         let known = self.fences.get(&id).copied();
         let raised = Some(Fence { epoch, is_raised: true });
@@ -524,6 +560,8 @@ impl MoveState {
         }
     }
 
+    /// Whether a step of this cluster's own move fits the phase. Each must be of the present stage,
+    /// and those with `is_current` also of the present epoch.
     fn accepts_own(&self, epoch: u32, step: &Step) -> bool {
         use Phase::*;
         let phase = self.phase;
@@ -559,6 +597,7 @@ impl MoveState {
             Step::FallBehind(_) => is_current && phase == Following && !self.is_standby,
             Step::ForceStale { .. } => is_current && self.is_whole() && self.may_lead_while_stale(),
             Step::Force { .. } if phase.is_under_way() => is_current && phase == Switching,
+            // Outside a move, this is a primary that overrules its standby.
             Step::Force { .. } => self.is_fenced(),
             Step::Order(order) => {
                 is_current
@@ -579,6 +618,8 @@ impl MoveState {
             (Following, Switching) => ordered == Some(Leading),
             (Leading, Returning) => ordered == Some(Following),
             (Leading, Finished) => ordered == Some(Finished),
+            // A switch or a return succeeds or is abandoned. `Leading` may be entered again, only
+            // to begin a new epoch.
             (Switching | Returning, Following | Leading) | (Leading, Leading) => true,
             _ => false,
         }
@@ -590,6 +631,7 @@ impl MoveState {
         let revision = self.saved_revision().unwrap_or(revision);
         self.next_page = None;
         self.proofs.saved = None;
+        // A fenced primary overrules its standby. Otherwise this cluster is the one that followed.
         if !self.phase.is_under_way()
             && let Some(id) = self.fenced_by()
         {
@@ -602,7 +644,8 @@ impl MoveState {
         self.equal = None;
     }
 
-    /// Enters a phase while the store is at `revision`.
+    /// Enters a phase while the store is at `revision`. `reason` says why the copy has stopped
+    /// following, and is empty otherwise.
     pub(crate) fn enter(&mut self, phase: Phase, revision: Revision, reason: &str) {
         let before = std::mem::replace(&mut self.phase, phase);
         self.epoch += 1;
@@ -627,10 +670,12 @@ impl MoveState {
 }
 
 impl MoveChange {
+    /// The operation that a `Mirror` repeats.
     pub(crate) fn operation(&self) -> Option<&Operation> {
         if let Step::Mirror { operation, .. } = &self.step { Some(operation) } else { None }
     }
 
+    /// Whether it may change the phase or a fence, after which the times of leases begin anew.
     pub(crate) fn enters_phase(&self) -> bool {
         matches!(self.step, Step::Enter(..) | Step::Overtaken { .. } | Step::FallBehind(_) | Step::Fence(_))
             || self.skips_revisions()

@@ -1,29 +1,32 @@
 //! The leases that clients have granted under ids of their own choice during a move from etcd.
 //!
 //! Such an id may be that of a lease which has just ended. The leader may be copying that end while
-//! a member copies the new grant, and its entry may come last. So the log counts these grants, and
-//! the leader's entry leaves those alone that have come since it began to ask etcd.
+//! a member copies the new grant, and the leader's entry may come last. It would then remove the
+//! new lease. So the replicas count these grants, and the leader's entry skips the ids that were
+//! granted since it began to ask etcd (`Step::LeasesSince`).
 
 use synod_storage::mvcc::LeaseId;
 
 use crate::codec::record;
 
 pub(crate) const META_GRANTS: &[u8] = b"move grants";
-/// Each grant writes all the ids again. A round of the leader rarely lasts for as many grants.
+/// The most ids that are kept, because each grant writes all of them again. The leader rarely asks
+/// etcd for so long that more grants come meanwhile.
 const IDS_MAX: usize = 256;
 
-/// They are stored apart from the state of the move, so 0.1.4 still opens the store.
+/// The recent grants with such ids. They are stored apart from the state of the move, so version
+/// 0.1.4 still opens the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NamedGrants {
     count: u64,
-    /// The ids of the last ones, the newest first.
+    /// The ids of the last grants, the newest first.
     ids: Vec<LeaseId>,
 }
 
 record!(NamedGrants { count, ids });
 
 impl NamedGrants {
-    /// Their number since the move has begun.
+    /// The number of such grants since the move has begun.
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -34,7 +37,7 @@ impl NamedGrants {
         self.ids.truncate(IDS_MAX);
     }
 
-    /// The ids of those after the first `count`, as far as they are kept.
+    /// The ids of the grants after the first `count`, as far as they are kept.
     pub fn since(&self, count: u64) -> &[LeaseId] {
         let later = self.count.saturating_sub(count).min(self.ids.len() as u64);
         &self.ids[..later as usize]

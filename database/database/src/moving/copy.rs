@@ -1,11 +1,15 @@
-//! Copies a snapshot of the source through the log, and catches up with it.
+//! Copies a snapshot of the source through the log, and catches up with it. The leader runs this in
+//! the phases `Idle`, `Copying` and `Stale`.
 //!
-//! A new leader skips the revisions that the copy has, but begins an incomplete base again. A stale
-//! copy is replaced only when the source has compacted beyond it. So the revision of this cluster
-//! never goes down, and a cause that stays costs at most one copy for each compaction.
+//! The copy begins with a *base*: the snapshot's versions up to its compacted revision, in numbered
+//! pages. Each later revision is then repeated by one entry. A new leader skips the revisions that
+//! the copy has, but begins an incomplete base again. A stale copy is replaced only when the source
+//! has compacted beyond it. So the revision of this cluster never goes down, and a lasting cause of
+//! staleness costs at most one copy for each compaction.
 //!
 //! A copy may take longer than the source keeps its history. So a watch is opened before the
-//! snapshot, and its revisions wait on disk until the snapshot is copied.
+//! snapshot, and its revisions wait on disk, in a *spool*, until the snapshot is copied. A *unit*
+//! of time is one election timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +27,7 @@ use crate::auth::auth_of;
 use crate::held_keys_of;
 use crate::move_state::{Phase, Step, UNKNOWN_TTL};
 
+/// The topic of the note that shows the operator the progress of the copy, or its error.
 const TOPIC: &str = "copy";
 /// The units of time between two watches of a stale copy. For each, etcd reads all later revisions.
 const WATCH_UNITS: u32 = 60;
@@ -31,7 +36,8 @@ const ATTEMPT_UNITS_MAX: u32 = 60;
 
 /// What a leader keeps from one attempt to the next.
 struct Attempts {
-    /// The id for a move that begins. Each further one would leave a witness at a primary.
+    /// The id for a move that begins. It is chosen once, because each further id would leave
+    /// another witness at a primary.
     id: u32,
     /// The last time at which a stale copy was compared with the source's history.
     watched_at: Option<Mono>,
@@ -57,11 +63,13 @@ pub(super) async fn run(host: &impl Host) {
         loop {
             let mut leader = leader();
             let began = host.now();
-            // The time of the first attempt includes the wait for the other members.
+            // A note shows that this is not the first attempt. The time of the first one includes
+            // the wait for the other members, so it must not be multiplied below.
             let is_repeated = host.progress().state.notes.contains_key(TOPIC);
             let result = leader.copy(&mut attempts).await;
 
-            // In other phases, a lasting failure makes the copy stale.
+            // Before the first copy, in stage 0, a lasting failure causes a long rest. In later
+            // stages it makes the copy stale instead.
             let is_lasting =
                 result.as_ref().is_err_and(|error| !error.is_transient() && *error != MoveError::Outdated);
             let factor = if is_lasting && is_repeated && leader.stage == 0 { LONG_REST_FACTOR } else { 1 };
@@ -92,7 +100,7 @@ pub(super) async fn run(host: &impl Host) {
 }
 
 /// Puts the source's revisions from `first` on into a spool, for as long as that is possible. The
-/// feed has to fetch the rest.
+/// feed has to fetch the rest. This never returns, so that it cannot win a `race`.
 async fn record<T>(host: &impl Host, first: Revision, spool: &impl Spool) -> T {
     let mut last = Vec::new();
     while record_watch(host, first, &mut last, spool).await.is_err_and(|error| error.is_transient()) {
@@ -101,8 +109,9 @@ async fn record<T>(host: &impl Host, first: Revision, spool: &impl Spool) -> T {
     std::future::pending().await
 }
 
-/// `last` has the changes of the spool's newest revision. A new watch must begin with these, or the
-/// source may have been restored in between.
+/// Records one watch, and returns `Ok` if the recording must end for good. `last` has the changes
+/// of the spool's newest revision. A new watch must begin with these, or the source may have been
+/// restored in between.
 async fn record_watch(
     host: &impl Host,
     first: Revision,
@@ -132,6 +141,8 @@ async fn record_watch(
 }
 
 impl<H: Host> Leader<'_, H> {
+    /// One attempt: copies a snapshot, and then follows the source until the copy is close enough
+    /// for the next phase. A copy that has only fallen behind needs no snapshot.
     async fn copy(&mut self, attempts: &mut Attempts) -> Result<(), MoveError> {
         if !self.progress()?.state.has_fallen_behind() {
             self.copy_snapshot_and_spool(attempts).await?;
@@ -151,7 +162,9 @@ impl<H: Host> Leader<'_, H> {
         let own = self.progress()?;
         self.check_not_parted()?;
         if own.state.phase == Phase::Stale && !self.is_overtaken(own.revision).await? {
-            // No feed would notice a restore, and the compaction would then cost the last copy.
+            // The stale copy has to wait. No feed runs that would notice a restore of the source,
+            // whose next compaction would then cost the last copy. So this call and the watch below
+            // look for one.
             self.source_revision().await?;
             let is_long_ago = |at: Mono| self.host.now().since(at) > self.host.config().unit * WATCH_UNITS;
             if attempts.watched_at.is_none_or(is_long_ago) {
@@ -171,10 +184,11 @@ impl<H: Host> Leader<'_, H> {
         }
 
         self.check_copy_is_spare().await?;
-        // If this fails, the source is spared a snapshot.
+        // The old copy is saved before the download, so that a failure spares the source a
+        // snapshot.
         self.save_copy().await?;
         let status = self.source().status().await?;
-        // This waits until all members can read the entries of a move.
+        // Committing this note also waits until all members can read the entries of a move.
         let text = "the leader is downloading a snapshot".to_owned();
         self.commit(&[Step::Note { topic: TOPIC.to_owned(), text }]).await?;
 
@@ -190,7 +204,9 @@ impl<H: Host> Leader<'_, H> {
         race(copied, recording).await
     }
 
-    /// A new standby leaves its witness before the snapshot, which is then of the same history.
+    /// The facts for a new copy. `new_id` counts only if the move begins with it. A standby without
+    /// a copy leaves its witness at `revision` here, before the snapshot, which is then of the same
+    /// history.
     async fn origin(
         &self,
         new_id: u32,
@@ -217,6 +233,8 @@ impl<H: Host> Leader<'_, H> {
             self.check_not_bumped(compacted)?;
         }
 
+        // An earlier attempt has completed the base, and the snapshot has all revisions after the
+        // copy's.
         let can_go_on =
             own.state.phase == Phase::Copying && own.state.next_page.is_none() && compacted <= own.revision;
         if !can_go_on {
@@ -225,18 +243,21 @@ impl<H: Host> Leader<'_, H> {
             if own.state.is_standby && own.state.phase == Phase::Copying && own.state.is_whole() {
                 // Only a stale copy stands still, so that it can be saved.
                 self.commit(&[Step::Overtaken { compacted }]).await?;
+                // That step has begun a new stage, in which this attempt goes on.
                 self.stage += 1;
             }
             self.save_copy().await?;
 
             let users = std::mem::take(&mut snapshot.users);
             self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
+            // `Begin` has started a new stage too.
             self.stage += 1;
             if witness.is_some() {
                 self.note_witness(witness).await;
             }
 
-            // Those of etcd are asked for one by one, in case that an id is used again meanwhile.
+            // The leases of etcd are read later, one by one, in case that an id is used again
+            // meanwhile.
             if !is_standby {
                 snapshot.leases.clear();
             }
@@ -245,8 +266,8 @@ impl<H: Host> Leader<'_, H> {
         self.import(snapshot).await
     }
 
-    /// Applies the revisions of a spool, until the rest takes only a moment. A busy source would
-    /// never leave it empty.
+    /// Applies the revisions of a spool, until the rest takes only a moment, because a busy source
+    /// would never leave it empty. It also ends at a gap between the copy and the spool.
     async fn drain(&self, spool: &impl Spool) -> Result<(), MoveError> {
         loop {
             let began = self.host.now();
@@ -290,11 +311,13 @@ impl<H: Host> Leader<'_, H> {
     /// Sends a snapshot through the log: the base up to its compacted revision, and then each later
     /// revision that the copy lacks.
     async fn import(&self, mut snapshot: Snapshot<<H::Source as Source>::History>) -> Result<(), MoveError> {
+        // This is `None` once the base is complete.
         let mut next_page = self.progress()?.state.next_page;
         let mut bytes = 0;
         let mut noted_at = self.host.now();
         let mut leases = BTreeSet::from_iter(snapshot.leases.keys().copied());
         // A copy that goes on from an earlier snapshot must find its last revision in this one.
+        // `unchecked` is that revision until it is compared, and `overlap` collects its changes.
         let mut unchecked = if next_page.is_none() { Some(self.progress()?.revision) } else { None };
         let mut overlap = Vec::new();
         loop {
@@ -337,8 +360,9 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Adds a page to the base, with the leases that it names and that are not `known`. The copy
-    /// may be forced to lead before it has asked for these, and their keys would then never expire.
+    /// Adds a page to the base. It first creates the leases that the page names and that are not
+    /// `known`, without a time to live. The copy may be forced to lead before it has asked the
+    /// source for these, and their keys would then never expire.
     pub async fn add_base(
         &self,
         page: u32,
@@ -356,7 +380,8 @@ impl<H: Host> Leader<'_, H> {
         self.commit(&steps).await
     }
 
-    /// Clients wait for the copy from `Following` on, so it must not be far behind then.
+    /// Enters `Following` if the copy catches up within one unit. Clients wait for the copy from
+    /// then on, so it must not be far behind.
     async fn end_copy_if_close(&self) -> Result<(), MoveError> {
         self.follow_leases_and_compactions().await?;
         let began = self.host.now();

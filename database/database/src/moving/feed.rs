@@ -1,4 +1,9 @@
-//! Repeats the source's revisions in this cluster, each as one entry.
+//! The *feed*: the leader watches all keys of the source, and repeats each of its revisions in this
+//! cluster as one entry.
+//!
+//! A watch begins with the copy's newest revision. That overlap shows whether the source still has
+//! the same history (`parting.rs`). A watch that stays silent although the source has new revisions
+//! is replaced. A *unit* of time is one election timeout.
 
 use futures_util::FutureExt as _;
 use synod_storage::mvcc::{
@@ -18,8 +23,9 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 const REVISIONS_PER_UNIT: Revision = 10_000;
 /// The most units of time that it gets for being behind.
 const BEHIND_UNITS_MAX: Revision = 600;
-/// Each watch that sends nothing doubles the time of the next one, up to this factor. The source
-/// may only be slow, and would begin its work again for every new watch.
+/// The *patience* multiplies the time for which a watch may be silent. Each watch that sends
+/// nothing doubles it, up to this factor. The source may only be slow, and would begin its work
+/// again for every new watch.
 const PATIENCE_MAX: u32 = 32;
 
 pub(super) fn bytes_of(changes: &[KeyChange]) -> usize {
@@ -43,7 +49,8 @@ pub(super) fn fill_batch(changes: &mut Vec<KeyChange>, watch: &mut impl Changes)
 struct Stalled(MoveError);
 
 impl<H: Host> Leader<'_, H> {
-    /// Follows the source until a watch fails.
+    /// Follows the source, and replaces watches that stall. It returns at an error, or when the
+    /// source has compacted revisions that the copy lacks and cannot fetch.
     pub async fn feed(&self) -> Result<(), MoveError> {
         let mut patience = 1;
         loop {
@@ -61,6 +68,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
+    /// Makes the copy stale, because the source has compacted beyond it. It fails instead if the
+    /// copy may be the last one of some data.
     async fn give_up_overtaken(&self, compacted: Revision) -> Result<(), MoveError> {
         let checked = async {
             self.check_not_bumped(compacted)?;
@@ -98,7 +107,9 @@ impl<H: Host> Leader<'_, H> {
         // etcd may omit deletions at its compacted revision, so the first one must not be needed.
         let newest = self.progress()?.revision;
         match self.follow_from(newest, true, patience).await {
-            // The copy is from a snapshot of the very revision at which the primary gave up keys.
+            // A damaged primary that has given up lost keys refuses watches up to that revision,
+            // without a compaction. The copy is from a snapshot of that very revision, so it can go
+            // on right after it.
             Err(MoveError::Store(StoreError::Compacted { compacted, .. }))
                 if self.is_standby()
                     && compacted == newest + 1
@@ -112,8 +123,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Follows a watch from the revision `first`. If that `is_unchecked`, it is compared with the
-    /// copy.
+    /// Follows a watch from the revision `first`. With `is_unchecked`, the copy has that revision,
+    /// and the watch's changes in it are compared with the copy's.
     async fn follow_from(
         &self,
         first: Revision,
@@ -123,7 +134,8 @@ impl<H: Host> Leader<'_, H> {
         let mut watch = self.source().watch(first).await?;
         self.check_witness().await?;
 
-        // A watch that is refused at once must not take back the note of that.
+        // The note of an earlier error is cleared only after a moment. Otherwise it would come and
+        // go while each new watch is refused at once.
         let at_once = watch.next().map(Some);
         let moment = self.host.sleep(self.host.config().unit / 10).map(|()| None);
         let mut first_changes = race(at_once, moment).await.transpose()?;
@@ -148,6 +160,7 @@ impl<H: Host> Leader<'_, H> {
             self.mirror(&changes).await?;
             if is_unchecked {
                 is_unchecked = false;
+                // The source has shown the same history, so any note that it has parted goes.
                 self.note(HISTORY_TOPIC, String::new()).await;
             }
             if self.progress()?.revision > first {
@@ -156,7 +169,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Waits for a watch for as long as it receives bytes, or has nothing to send.
+    /// Waits for the next changes of a watch, for as long as it receives bytes or the source has
+    /// nothing to send. The outer error ends the feed, and `Stalled` only asks for a new watch.
     async fn next_changes(
         &self,
         watch: &mut impl Changes,
@@ -173,7 +187,8 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Resolves when a watch that has been silent since this call cannot be trusted.
+    /// Resolves when a watch that has been silent since this call cannot be trusted, because the
+    /// source has had new revisions for too long, or does not answer.
     async fn stalled_watch(&self, patience: u32) -> MoveError {
         let unit = self.host.config().unit;
         loop {
@@ -222,6 +237,8 @@ impl<H: Host> Leader<'_, H> {
                 steps = Vec::new();
                 bytes = 0;
             }
+            // The earlier steps were committed above, so this view has the revision before. With
+            // it, many deletions can become one range.
             let view = if is_large(changes) { Some(self.host.view()?) } else { None };
             steps.push(mirror_step(changes, view.as_deref()));
             last = revision;

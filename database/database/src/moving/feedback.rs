@@ -1,7 +1,9 @@
 //! Keeps the source equal while this cluster leads, so that there is a way back.
 //!
-//! etcd gets the revisions in [windows](super::window). Its leases are renewed until this cluster
-//! has ended them. A fenced primary takes the same steps as a copy does.
+//! The leader *feeds* the source in rounds. etcd gets the revisions in [windows](super::window) of
+//! transactions. Its leases are renewed until this cluster has ended them. The source of a standby
+//! is a fenced primary, which gets the same steps with which a copy repeats revisions. A *unit* of
+//! time is one election timeout.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -25,18 +27,20 @@ use super::upkeep::{LEASE_REQUESTS_MAX, fence, lease_steps};
 use super::window::Window;
 use crate::move_state::{Fence, GUESSED_TTL, Phase, Step};
 
-/// The most changes that are on their way, apart from the rest of the last revision.
+/// The most changes that are on their way to etcd, apart from the rest of the last revision.
 const WINDOW_MAX: usize = 128;
 /// The changes that a primary gets in one exchange. It proposes them all at once.
 const PRIMARY_WINDOW: usize = 2_048;
 /// A revision with more bytes may be close to etcd's limit, which is 1.5 MiB by default.
 const LARGE_BYTES_MIN: usize = 1 << 20;
-/// Kept history is read by size. This is the size that a change is taken to have.
+/// Retained history is read by size and not by count. This is the size that a change is taken to
+/// have.
 const KEPT_CHANGE_BYTES: usize = 2 << 10;
-/// The words with which etcd and its gRPC refuse such a request.
+/// The words with which etcd and its gRPC refuse a request beyond their limits.
 const TOO_LARGE: [&str; 2] = ["request is too large", "message larger than max"];
 
-/// What is known of the source. Any failure ends it, because a request may still be on its way.
+/// What the leader knows of the source that it feeds. After any failure it must be dropped and
+/// begun anew, because a request may still be on its way.
 pub(super) struct Feedback<'l, H> {
     leader: &'l Leader<'l, H>,
     /// The newest revision that the source has confirmed.
@@ -45,13 +49,14 @@ pub(super) struct Feedback<'l, H> {
     last: Option<KeyChange>,
     /// The compaction that the source is known to have; 0 at first.
     compacted: Revision,
-    /// The leases, with their seconds to live.
+    /// The source's leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
     /// When the source was last given this cluster's leases.
     leases_set_at: Mono,
     /// How long etcd has needed to renew all leases.
     pub renewal_time: Duration,
-    /// The changes that are read for the next request. For etcd it follows what was last confirmed.
+    /// The number of changes that are read for the next request. For etcd it is about twice what
+    /// the last one has confirmed.
     window: usize,
     /// The epoch of the fence under which a primary is fed; `None` for etcd.
     fenced_in: Option<u32>,
@@ -68,7 +73,7 @@ impl<H: Host> Leader<'_, H> {
         self.renew(Vec::from_iter(self.source().leases().await?)).await
     }
 
-    /// As [`history`], but also what is compacted and held for the way back.
+    /// As [`history`], but it also reads compacted revisions that are retained for the way back.
     fn changes_for_source(
         &self,
         view: &View<H::Reader>,
@@ -91,7 +96,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(changes)
     }
 
-    /// If the source ended a lease by itself, it would use the revision of another change.
+    /// Renews each lease at the source after an eighth of its time to live. If the source ended a
+    /// lease by itself, it would use up the revision of another change.
     pub async fn renew_leases_for_ever(&self) -> Result<(), MoveError> {
         let unit = self.host.config().unit;
         // The time of the next renewal, for each lease that needs none now.
@@ -122,9 +128,10 @@ impl<'l, H: Host> Feedback<'l, H> {
         let status = source.status().await?;
         let own = leader.progress()?;
         if status.cluster_id != own.state.cluster_id {
-            // An operator may have replaced the source by one from a snapshot of this cluster. A
-            // primary must be fenced before its leases end, so after a forced switch its origin
-            // is checked under the fence.
+            // An operator may have replaced the source by one from a snapshot of this cluster,
+            // which equal hashes prove. But after a forced switch a primary must be fenced first,
+            // before its leases end. So if its revision is plausible (`may_be_kin`), its id is
+            // taken now, and its origin is checked under the fence.
             let may_be_kin = own.state.may_have_unfenced_primary()
                 && (own.compacted..=own.revision).contains(&status.revision);
             let cluster_id = if may_be_kin {
@@ -146,7 +153,8 @@ impl<'l, H: Host> Feedback<'l, H> {
             leader.begin_to_feed_primary(epoch).await?
         } else {
             if source.alarms().await?.contains(&fence(&state, state.epoch)) {
-                // An order to finish has left it. In a new epoch that order can no longer succeed.
+                // An order to finish has left this fence. In a new epoch that order can no longer
+                // succeed, and the fence is lifted.
                 leader.enter(state.epoch, Phase::Leading).await?;
             }
             leader.lift_fences().await?;
@@ -154,7 +162,8 @@ impl<'l, H: Host> Feedback<'l, H> {
             (source.revision().await?, leases)
         };
 
-        // All that was read is now older than the own state, also if this member no longer leads.
+        // Afterwards this member has applied all that any leader has fed to the source so far, even
+        // if it no longer leads. So a higher revision can only be the source's own.
         host.read_index().await?;
         if revision > leader.progress()?.revision {
             return Err(MoveError::Diverged(format!(
@@ -189,6 +198,7 @@ impl<'l, H: Host> Feedback<'l, H> {
                 work.as_mut().await;
                 pending().await
             };
+            // Leases and the hold on history are brought up to date only once in a unit.
             let is_upkeep_due = host.now().since(self.leases_set_at) >= host.config().unit;
             let round = async {
                 self.round(is_upkeep_due).await?;
@@ -211,7 +221,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// Gives the source the keys that this member has now, and its leases if `with_leases`.
+    /// Gives the source the revisions that this member has now, and its leases if `with_leases`.
+    /// etcd gets the compaction in each round, and a primary together with the leases.
     pub async fn round(&mut self, with_leases: bool) -> Result<(), MoveError> {
         let host = self.leader.host;
         let mut view = host.view()?;
@@ -241,7 +252,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         if with_leases {
             self.leases_set_at = host.now();
             let own: BTreeMap<_, _> = view.leases()?.into_iter().collect();
-            // Both have the same keys now, so these leases have none.
+            // Both clusters have the same keys now, so the leases that have ended here have no keys
+            // there. Their revocation makes no revision.
             let ended = self.leases.extract_if(.., |id, _| !own.contains_key(id));
             let ended = ended.map(|(id, _)| Operation::LeaseRevoke { id }).collect();
             self.execute_all(ended).await?;
@@ -266,7 +278,7 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
-    /// Gives a primary that has the keys of a view its compaction and its leases.
+    /// Gives a primary the compaction and the leases of a view whose keys it already has.
     async fn settle_primary(&mut self, epoch: u32, view: &View<H::Reader>) -> Result<(), MoveError> {
         let revision = view.compacted();
         let mut steps = Vec::new();
@@ -285,14 +297,16 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
-    /// Sends some revisions at once.
+    /// Sends etcd at least the first revision of `changes`, and as many more as fit into one
+    /// window.
     async fn send(&mut self, view: &View<H::Reader>, changes: &[KeyChange]) -> Result<(), MoveError> {
         let revisions = by_revision(changes);
         if is_large_deletion(revisions[0]) && self.revoke_if_equal(revisions[0]).await? {
             return Ok(());
         }
 
-        // The next one has to come first in a window of its own.
+        // A revision that may be too large must be the first of its window, where a refusal is
+        // handled. So this window ends before it.
         let later = revisions[1..].iter().take_while(|changes| !may_be_too_large(changes));
         let later_count: usize = later.map(|changes| changes.len()).sum();
         let changes = &changes[..revisions[0].len() + later_count];
@@ -321,8 +335,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(())
     }
 
-    /// Sends a revision that fits etcd's limit only without its comparisons. The answer shows
-    /// whether etcd has changed by itself.
+    /// Sends a revision that fits etcd's limit only without the comparisons with which a window
+    /// guards it. etcd's revision before and after shows whether it has changed by itself.
     async fn send_unguarded(
         &mut self,
         view: &View<H::Reader>,
@@ -374,8 +388,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         Ok(true)
     }
 
-    /// Grants the leases that the source lacks. One whose id was used for a shorter lease before is
-    /// replaced, unless that would delete keys.
+    /// Grants the leases that the source lacks. If it has a shorter lease with the same id, that is
+    /// an earlier one, and is replaced unless this would delete keys.
     async fn grant(&mut self, leases: BTreeMap<LeaseId, i64>) -> Result<(), MoveError> {
         let mut grants = Vec::new();
         for (id, ttl_seconds) in leases {
@@ -412,7 +426,8 @@ impl<'l, H: Host> Feedback<'l, H> {
         }
     }
 
-    /// A deposed leader must stop writing within one unit, on which its successor relies.
+    /// Fails unless the stage was still the same one unit ago. It comes before each write, because
+    /// a deposed leader must stop writing within one unit, on which its successor relies.
     async fn check_stage(&self) -> Result<(), MoveError> {
         self.leader.source().connect().await?;
         recent_progress(self.leader.host).await?;
@@ -428,6 +443,7 @@ pub(super) fn is_large_deletion(revision: &[KeyChange]) -> bool {
     is_large(revision) && revision.iter().all(|change| change.deleted)
 }
 
+/// The error for a revision that the source still needs, and that is no longer kept.
 fn compacted(revision: Revision) -> MoveError {
     MoveError::Diverged(format!(
         "this cluster has compacted revision {revision}, which the other one still needs. Finish the move, or \

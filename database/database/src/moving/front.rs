@@ -1,7 +1,13 @@
-//! Decides which cluster serves a client's request during a move. Every member does this.
+//! Decides which cluster serves a client's request during a move. Every member does this, through
+//! [`change`], [`read`] and [`ask`].
 //!
-//! The member's knowledge of the phase may be old, so each answer rests on a read index, or on the
-//! entry that repeats its revision.
+//! While etcd leads, a member passes changes on to it, and answers when the copy has repeated them.
+//! A standby refuses changes instead. The member's knowledge of the phase may be old, so each
+//! answer rests on a read index, or on the entry that repeats its revision.
+//!
+//! A *handover* is a completed switch or return. The hard case is a change that is on its way to
+//! the source during one. The *epoch* rises with each new phase, and a *unit* of time is one
+//! election timeout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,9 +34,9 @@ pub const READ_ONLY: &str =
 /// Who has chosen the ids in a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdOrigin {
-    /// The id of a new lease may be that of one which has just ended.
+    /// The client has. The id of a new lease may then be that of one which has just ended.
     Client,
-    /// The change is a grant, and no lease has had its id.
+    /// This member has. The change is a grant, and no lease has had its id.
     Member,
 }
 
@@ -45,9 +51,10 @@ async fn serving(host: &impl Host) -> Result<Progress, MoveError> {
     if progress.state.is_fenced() { Err(MoveError::Obstacle(FENCED.to_owned())) } else { Ok(progress) }
 }
 
-/// Fails unless a standby leads, after a switch that is under way.
+/// Waits for the end of a switch that is under way, and fails unless this standby then leads.
 async fn check_standby(host: &impl Host) -> Result<(), MoveError> {
-    // Without a majority it is refused all the same.
+    // The phase should be current. But a standby without a majority must refuse the change too, so
+    // this waits for one unit at most.
     race(host.read_index().map(drop), host.sleep(host.config().unit)).await;
 
     let settled = host.until(|it| it.state.phase != Phase::Switching).await;
@@ -62,8 +69,9 @@ pub fn check_may_write(host: &impl Host) -> Result<(), MoveError> {
     if host.config().is_read_only { Err(MoveError::Obstacle(READ_ONLY.to_owned())) } else { Ok(()) }
 }
 
-/// Fails if the source has answered with a revision below `own`, and tells the other members. They
-/// must not wait for the leader to notice, because the source may pass that revision before.
+/// Fails if the source has answered with the revision `found`, which is below that of `own`, and
+/// records in the log that the source has parted. This must not wait for the leader to notice,
+/// because the source may have passed that revision again by then.
 async fn check_not_behind(host: &impl Host, own: &Progress, found: Revision) -> Result<(), MoveError> {
     let leader = Leader { host, stage: own.state.stage };
     let Err(MoveError::Parted(reason)) = leader.check_not_behind(found, own.revision) else { return Ok(()) };
@@ -76,7 +84,8 @@ async fn pause(host: &impl Host, epoch: u32) {
     race(host.until(|it| it.state.epoch != epoch).map(drop), host.sleep(host.config().pause())).await;
 }
 
-/// Waits until the copy has a revision of the source, or no longer needs it.
+/// Waits until the copy has a revision of the source, or no longer needs it. `asked` is the state
+/// in which the source was asked.
 async fn reach(host: &impl Host, asked: &MoveState, revision: Revision) -> Progress {
     let is_moot = |state: &MoveState| state.handovers != asked.handovers || state.phase.passes_reads_on();
     host.until(|it| it.revision >= revision || is_moot(&it.state)).await
@@ -96,6 +105,7 @@ pub async fn change(
         loop {
             let state = serving(host).await?.state;
             if state.is_standby && state.phase.source_leads() {
+                // Without an error, the standby has begun to lead.
                 check_standby(host).await?;
                 continue;
             }
@@ -118,7 +128,8 @@ pub async fn change(
     within(host, "the request", request_limit(host), attempts).await
 }
 
-/// Delays a compaction for a while, if it would remove history that the other cluster still needs.
+/// Delays a compaction at `revision` for a while, if it would remove history that the cluster which
+/// follows still needs.
 async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
     let fed = async {
         if state.phase.source_leads() {
@@ -134,7 +145,8 @@ async fn spare_feed(host: &impl Host, state: &MoveState, revision: Revision) {
         loop {
             match host.source().revision().await {
                 Ok(found) if found >= revision => return,
-                // A source that is down would delay every compaction.
+                // A source that is down would delay every compaction. There is no need to wait if
+                // its history is retained anyway.
                 Err(_) if is_way_back_held(host, state) => return,
                 _ => host.sleep(host.config().pause()).await,
             }
@@ -148,7 +160,8 @@ fn is_way_back_held(host: &impl Host, state: &MoveState) -> bool {
     own.is_ok_and(|own| own.is_some_and(|it| it.holds_history))
 }
 
-/// [`MoveError::Outdated`] means that the change has not taken effect.
+/// Sends a change to the source once, and returns its answer when that is sure to count.
+/// [`MoveError::Outdated`] means that the change has not taken effect, and may be repeated.
 async fn pass_on(
     host: &impl Host,
     operation: &Operation,
@@ -156,7 +169,8 @@ async fn pass_on(
     permit: &impl Fn() -> Result<(), MoveError>,
 ) -> Result<Executed, MoveError> {
     host.source().connect().await?;
-    // The fence stays for long enough after a switch to stop this request.
+    // This state is at most one unit old. After a switch, the fence stays for long enough to stop a
+    // request that relies on it.
     let own = recent_progress(host).await?;
     let sent = Arc::clone(&own.state);
     if !sent.phase.source_leads() {
@@ -185,6 +199,8 @@ async fn pass_on(
         }
     }
 
+    // No revision in the copy vouches for this answer, so the present state must show that there
+    // has been no handover.
     host.read_index().await?;
     if let Ok(executed) = &result {
         repeat_here(host, &sent, operation, origin, executed).await?;
@@ -198,8 +214,9 @@ async fn pass_on(
     judge_late_answer(host, &sent, operation, executed)
 }
 
-/// Decides about a change that the source has made, if there has been a handover since the request
-/// was `sent`. It counts only if this cluster has taken it over.
+/// Decides about a change that the source has made, if there has been a handover since the state in
+/// which the request was `sent`. The change counts only if this cluster has got it with that
+/// handover.
 fn judge_late_answer(
     host: &impl Host,
     sent: &MoveState,
@@ -247,7 +264,8 @@ fn has_changed_keys(txn: &TxnResponse) -> bool {
     })
 }
 
-/// Waits until the copy has a change, so that it survives the loss of the source.
+/// Waits until the copy has a change that the source has made, so that it survives the loss of the
+/// source. The watch does not show leases and compactions, so this member proposes those itself.
 async fn repeat_here(
     host: &impl Host,
     sent: &MoveState,
@@ -287,7 +305,8 @@ async fn repeat_here(
     }
 }
 
-/// Makes a request that may be repeated, such as a renewal, in the cluster that leads.
+/// Makes a request that may be repeated, such as a renewal, in the cluster that leads: with
+/// `at_source` or with `here`. A new phase makes it begin again.
 pub async fn ask<T, A, B>(
     host: &impl Host,
     at_source: impl Fn(Progress) -> A,
@@ -336,7 +355,8 @@ where
         }
         if host.config().flaw != Some(MoveFlaw::ReadsFromCopy) {
             let revision = host.source().revision().await?;
-            // The next attempt finds the copy stale, or the note of a standby.
+            // The source has parted, and `Outdated` makes `ask` try again. That attempt finds the
+            // copy stale, or at a standby the note of the parting.
             check_not_behind(host, &own, revision).await.map_err(|_| MoveError::Outdated)?;
             let reached = host.until(|it| it.revision >= revision || it.state.parting().is_some()).await;
             if reached.state.parting().is_some() {
@@ -349,7 +369,8 @@ where
 }
 
 /// Waits until this member has the users that etcd has now, or those that this cluster has if it
-/// leads. etcd gets each change from root, and would not notice that its caller has lost a right.
+/// leads. Permissions must be checked here, because etcd gets each change from root, and would not
+/// notice that its caller has lost a right.
 pub async fn await_users(host: &impl Host) -> Result<(), MoveError> {
     let at_source = |own: Progress| async move {
         if !own.state.is_standby

@@ -1,7 +1,12 @@
 //! Carries out an operator's orders: the switch, the return, and the end of the move.
 //!
+//! In a *switch* the leader fences the source, takes its last changes, and lets this cluster lead.
+//! Afterwards it *feeds* its changes to the source, until a *return* lets the source lead again, or
+//! the move is finished. Clients wait during a switch or a return, so all slow work is done before.
+//!
 //! An attempt that fails or takes too long is abandoned, and so is one that another leader has
-//! begun. The order stays in the log until it has succeeded or is refused.
+//! begun. The order stays in the log until it has succeeded or is refused. The *epoch* rises with
+//! each new phase, and a *unit* of time is one election timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +22,7 @@ use super::standby::is_fence_by_hand;
 use super::upkeep::{REREAD_LEASES_MAX, Urgency, fence};
 use crate::move_state::{Order, Phase, Step};
 
-/// The units of time for which clients may have to wait.
+/// The units of time that a switch or a return may take, during which clients have to wait.
 const PAUSE_UNITS: u32 = 2;
 /// A return has up to so many more, if etcd needs them to renew its leases.
 const RENEWAL_UNITS_MAX: u32 = 3;
@@ -43,7 +48,7 @@ impl<H: Host> Leader<'_, H> {
             let Err(error) = race(self.switch(order), self.replaced(order)).await else { return Ok(()) };
 
             self.abandon().await?;
-            // The task for the status does this too, but clients are waiting.
+            // `follow_status` would lift the fence too, but clients are waiting.
             let _ = self.lift_fences().await;
             if let MoveError::Diverged(_) = error {
                 return Err(error);
@@ -65,6 +70,7 @@ impl<H: Host> Leader<'_, H> {
             };
             let returns =
                 async { FeedEnd::WentBack(race(self.go_back(), self.refuse_while_losing_ground()).await) };
+            // This future never ends, so it cannot win the race below.
             let forgets = async {
                 // The failures of an order that was refused do not count against the next one.
                 self.host.until(|it| it.state.order.is_none()).await;
@@ -82,7 +88,7 @@ impl<H: Host> Leader<'_, H> {
             if let Some(order) = self.progress()?.state.order {
                 self.retry_or_refuse(order, &error, &mut failed_at).await?;
             } else if self.is_standby() {
-                // The feed of etcd begins with a pause of its own.
+                // For etcd, `Feedback::begin` has a pause of its own.
                 self.host.sleep(self.host.config().unit).await;
             }
         }
@@ -101,7 +107,9 @@ impl<H: Host> Leader<'_, H> {
 
             let made = own.revision - before;
             let fed = end - start;
-            // A mere pause of the source ends with more than it lacked before.
+            // The source has worked, but more slowly than this cluster, and has not even reached
+            // where this cluster was at the start. After a mere pause it would have passed that
+            // point.
             let is_losing_ground = fed > 0 && made > fed && end < before;
             let is_still_waiting = own.state.order == Some(order) && own.state.phase == Phase::Leading;
             if is_losing_ground && is_still_waiting {
@@ -137,7 +145,7 @@ impl<H: Host> Leader<'_, H> {
         race(entered, work).await
     }
 
-    /// Ends a switch or a return that is under way.
+    /// Gives up a switch or a return that is under way, and goes back to the phase before it.
     async fn abandon(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         if state.phase != state.phase.at_rest() {
@@ -146,7 +154,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// Pauses before the next attempt, or refuses the order. `failed_at` is its first failure.
+    /// Pauses before the next attempt, or refuses the order. `failed_at` is the time of its first
+    /// failure, which this function sets and clears.
     async fn retry_or_refuse(
         &self,
         order: Order,
@@ -195,7 +204,8 @@ impl<H: Host> Leader<'_, H> {
         within(self.host, "the switch", self.host.config().unit * PAUSE_UNITS, fenced).await
     }
 
-    /// Does all that needs no fence, and returns the leases of an etcd.
+    /// Does all that needs no fence. Returns the leases of an etcd with their seconds to live, and
+    /// none for a standby.
     async fn prepare_switch(&self, order: Order) -> Result<BTreeMap<LeaseId, i64>, MoveError> {
         self.check_switch(order).await?;
         if self.is_standby() {
@@ -206,7 +216,7 @@ impl<H: Host> Leader<'_, H> {
         self.renew_all().await
     }
 
-    /// Asks all that can refuse a planned switch before the fence.
+    /// Makes all checks that can refuse a planned switch before the fence is raised.
     pub async fn check_switch(&self, order: Order) -> Result<(), MoveError> {
         self.host.check_room()?;
         self.lift_fences().await?;
@@ -217,7 +227,8 @@ impl<H: Host> Leader<'_, H> {
         try_join(self.check_clients(order), self.compare(Urgency::Ordered)).await.map(drop)
     }
 
-    /// Fails unless the source is silent, and the copy is fit to lead without it.
+    /// The check before a forced switch. It fails unless the source is silent, and the copy is fit
+    /// to lead without it.
     pub async fn check_loss(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         let name = self.name();
@@ -234,7 +245,7 @@ impl<H: Host> Leader<'_, H> {
                 "{text}\nThat cluster may take the changes of your clients, so stop it first. If it is unrelated, \
                  restart this cluster with a --follow at which nothing listens"
             ),
-            // That is as good as a stop.
+            // A primary that an operator has fenced is as good as stopped.
             Err(error) if is_fence_by_hand(&error) => return Ok(()),
             // Another standby may lead already.
             Err(MoveError::Obstacle(text)) if self.is_standby() => text,
@@ -257,7 +268,8 @@ impl<H: Host> Leader<'_, H> {
         )))
     }
 
-    /// Fences the source, and takes its last changes. `leases` are those from before.
+    /// Fences etcd with an alarm for the member id `fence`, and takes its last changes. `leases`
+    /// are those that it had before the fence.
     async fn take_over(
         &self,
         fence: u64,
@@ -299,6 +311,7 @@ impl<H: Host> Leader<'_, H> {
             return Ok(());
         }
         let ids = self.source().leases().await?;
+        // A few leases are all read again. Of many, those that seem unchanged are trusted.
         if ids.len() <= REREAD_LEASES_MAX {
             leases.clear();
         }
@@ -309,7 +322,8 @@ impl<H: Host> Leader<'_, H> {
         let new = ids.iter().copied().filter(|id| !leases.contains_key(id)).collect();
         leases.extend(self.renew(new).await?);
 
-        // Its keys are still there, and the source deletes them when the fence is lifted.
+        // Such a lease is listed but could not be renewed. Its keys are still there, and the source
+        // deletes them when the fence is lifted.
         if let Some(id) = ids.iter().find(|id| !leases.contains_key(id)) {
             return Err(MoveError::Unavailable(format!("lease {id:x} has expired during the switch")));
         }
@@ -339,7 +353,8 @@ impl<H: Host> Leader<'_, H> {
                 feedback.renewal_time = host.now().since(began);
             }
 
-            // The rounds get shorter as long as the source is the faster one.
+            // The rounds get shorter as long as the source is the faster one. The return begins
+            // when they are short and no longer shrink.
             let mut last_round = Duration::MAX;
             let since = host.now();
             while let state = self.progress()?.state
@@ -396,6 +411,8 @@ impl<H: Host> Leader<'_, H> {
             self.renew_all().await?
         };
         let own = self.own_leases()?;
+        // Both clusters must have the same leases, and none may be shorter at etcd. A lease that
+        // etcd lacks is `None`, which is below any time.
         let is_wrong = |id: &&LeaseId| own.get(id).is_none_or(|ttl| theirs.get(id) < Some(ttl));
         if let Some(id) = own.keys().chain(theirs.keys()).find(is_wrong) {
             return Err(MoveError::Unavailable(format!("lease {id:x} is not the same in etcd and Synod")));

@@ -1,4 +1,6 @@
-//! What a move needs from its driver: time, this member, and the source.
+//! What a [move](super) needs from its driver: time, this member ([`Host`]), and the other cluster
+//! ([`Source`]). The server and the laboratory implement these traits. The file ends with the
+//! helpers through which the rest of the module races futures and proposes steps.
 
 #![allow(async_fn_in_trait, reason = "each driver knows whether its own futures are `Send`")]
 
@@ -18,19 +20,23 @@ use crate::codec::record;
 use crate::move_state::{Fence, MoveChange, MoveState, Step, Users};
 use crate::node::{Refusal, Reply};
 
-/// What a primary answers to a step that it does not know. 0.1.4 has the same words.
+/// What a primary answers to a step that it does not know. A standby recognizes a primary of
+/// version 0.1.4 by these exact words.
 pub(super) const UNKNOWN_STEP: &str = "the standby has a newer version than the primary";
-/// What is said of a member that keeps an entry out of the log.
+/// The end of the error about a member that keeps an entry out of the log, because it may not read
+/// its format.
 pub(super) const OLDER_MEMBER: &str = "has not started, or runs an older version";
 
 /// The settings of a move.
 #[derive(Clone, Copy, Debug)]
 pub struct MoveConfig {
-    /// The election timeout. The other times follow from it.
+    /// The election timeout, called a *unit* of time. The other times are multiples of it.
     pub unit: Duration,
-    /// The time between two comparisons of hashes; zero for none but the first and those of orders.
+    /// The time between two comparisons of hashes. With zero, there is only a first comparison and
+    /// those that orders need.
     pub compare_every: Duration,
-    /// Whether a copy that begins makes this cluster a standby. Later the state decides.
+    /// Whether the first copy makes this cluster a standby. Afterwards [`MoveState::is_standby`]
+    /// counts instead.
     pub is_standby: bool,
     /// Whether this member refuses whatever would change the source.
     pub is_read_only: bool,
@@ -46,8 +52,8 @@ impl MoveConfig {
         self.unit * 3
     }
 
-    /// The wait before the source is fed. A member may act on an old state for one unit, and its
-    /// last request must settle after that.
+    /// The wait before a new leader sends changes to the source. A member may act on an old state
+    /// for one unit, and its last request must settle after that.
     pub(super) fn quiet_time(&self) -> Duration {
         self.unit + self.settling_time()
     }
@@ -119,7 +125,7 @@ pub enum MoveError {
     /// The source has lost revisions that the copy has.
     #[error("{0}")]
     Parted(String),
-    /// The move has gone on meanwhile.
+    /// The move has gone on to another epoch or stage meanwhile, so the work is obsolete.
     #[error("the move has entered another phase")]
     Outdated,
 }
@@ -182,7 +188,8 @@ pub trait Host {
     fn current_at(&self) -> Option<Mono>;
     /// Proposes changes in this order, and returns their replies when the progress shows them.
     async fn propose(&self, changes: Vec<Change>) -> Vec<Reply>;
-    /// Whether a view has this hash of the source. Both have the same compacted revision.
+    /// Whether a view has this hash of the source. The caller has checked that both have the same
+    /// compacted revision.
     async fn has_hash(&self, view: Arc<View<Self::Reader>>, hash: SourceHash) -> Result<bool, MoveError>;
     /// Whether this member's disk has hardly any free space.
     fn is_disk_full(&self) -> bool {
@@ -196,18 +203,19 @@ pub trait Host {
     fn saved_copy(&self) -> &Self::SavedCopy;
 }
 
-/// A whole state that one member keeps beside its store, also across a restart.
+/// A whole state that one member of a standby keeps beside its store while a new copy replaces
+/// that. It survives a restart.
 pub trait SavedCopy<R> {
-    /// Its changes.
+    /// The reader of the changes in the saved state.
     type History: Changes;
 
-    /// Its revision; `None` if there is none.
+    /// The revision of the saved state; `None` if there is none.
     fn revision(&self) -> Option<Revision>;
-    /// Replaces it by a view, durably, unless it has that revision already.
+    /// Replaces the saved state by a view, durably, unless it has that revision already.
     async fn save(&self, view: Arc<View<R>>) -> Result<(), MoveError>;
-    /// Opens it.
+    /// Opens the saved state as a snapshot.
     async fn read(&self) -> Result<Snapshot<Self::History>, MoveError>;
-    /// Removes it, because the store is whole at a later revision.
+    /// Removes the saved state, because the store is whole at the later revision `whole_at`.
     fn discard(&self, whole_at: Revision) -> Result<(), MoveError>;
 }
 
@@ -221,8 +229,9 @@ pub trait Spool {
     fn is_drained(&self) -> bool;
 }
 
-/// The source, as root sees it. Each call ends in a bounded time while nothing arrives. All but
-/// `status` and `hash` fail at another cluster than [`MoveState::cluster_id`].
+/// The source, as its user root sees it. No call waits for ever for a source that sends nothing.
+/// All calls but `status` and `hash` fail if the cluster that answers is not
+/// [`MoveState::cluster_id`].
 pub trait Source {
     /// The changes in a snapshot.
     type History: Changes;
@@ -239,8 +248,8 @@ pub trait Source {
     async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError>;
     /// Sends an operation once.
     async fn execute(&self, operation: &Operation) -> Result<Executed, MoveError>;
-    /// Sends transactions so that they are likely to arrive in this order, which does not matter
-    /// among equal ones. It may leave out the last ones, and then returns fewer results.
+    /// Sends transactions so that they are likely to arrive in this order. Among equal transactions
+    /// the order does not matter. It may leave out the last ones, and then returns fewer results.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
         let requests: Vec<_> = operations.iter().map(|operation| self.execute(operation)).collect();
         join_all(requests).await
@@ -275,8 +284,8 @@ pub trait Source {
 
 /// Changes in the order of their revisions.
 pub trait Changes {
-    /// The next ones, or none at the end of a snapshot. A revision above the compacted one is never
-    /// split. Dropping the future loses nothing.
+    /// The next changes; an empty list at the end of a snapshot. A revision above the compacted one
+    /// is never split. Dropping the future loses nothing.
     async fn next(&mut self) -> Result<Vec<KeyChange>, MoveError>;
 
     /// The bytes that have arrived, also those of a revision that is not complete yet.
@@ -295,7 +304,7 @@ pub struct Snapshot<H> {
     pub users: Users,
     /// Its leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
-    /// All changes that it has. One of [`MoveState::marks`] has an empty key.
+    /// All changes that it has. Those that belong in [`MoveState::marks`] have an empty key.
     pub history: H,
 }
 
@@ -332,7 +341,7 @@ pub struct Exchange {
     pub id: u32,
     /// The standby's epoch, in which the steps count.
     pub(super) epoch: u32,
-    /// Each is an encoded step.
+    /// The encoded [`Step`]s that the primary is to take or to answer.
     pub(super) steps: Vec<Bytes>,
     /// Whether the answer lists the primary's leases.
     pub(super) wants_leases: bool,
@@ -361,7 +370,8 @@ pub struct Primary {
 pub(super) struct Asked {
     /// The revision in the standby's witness.
     pub witness: Option<Revision>,
-    /// The first of the wanted changes; `None` if they are not kept.
+    /// The first page of the changes that `Step::AskHistory` has asked for; `None` if they are not
+    /// kept.
     pub history: Option<Vec<KeyChange>>,
 }
 
@@ -378,7 +388,8 @@ pub struct Executed {
     pub outcome: Outcome,
 }
 
-/// The result of the future that ends first. The other one is dropped.
+/// The result of the future that ends first, and of `preferred` if both are ready. The other one is
+/// dropped.
 ///
 /// Both are boxed, because the size of nested futures would double with each level.
 pub(super) fn race<T>(
@@ -406,7 +417,7 @@ pub(super) async fn within<T>(
     race(work, late).await
 }
 
-/// The progress as of at most one unit of time ago.
+/// The progress, with all that was committed one unit of time ago or earlier.
 pub(super) async fn recent_progress(host: &impl Host) -> Result<Progress, MoveError> {
     while host.current_at().is_none_or(|at| host.now().since(at) > host.config().unit) {
         host.read_index().await?;
@@ -429,6 +440,8 @@ pub(super) fn changes_of(standby: Option<u32>, epoch: u32, steps: &[Step]) -> Ve
 pub(super) fn check_replies(steps: &[Step], replies: Vec<Reply>) -> Result<(), MoveError> {
     for (step, reply) in steps.iter().zip(replies) {
         let expected = if let Step::Mirror { revision, .. } = step { *revision } else { 0 };
+        // An error that is not returned here means that the store cannot repeat the step. `found`
+        // is the reason.
         let found = match reply {
             Reply::Completed => continue,
             Reply::Applied { revision, outcome: Ok(_) } if revision >= expected => continue,

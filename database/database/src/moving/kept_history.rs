@@ -1,12 +1,14 @@
 //! The compacted history that a cluster keeps for its standbys, or for the way back.
 //!
-//! Clients see a compaction at once, and so does the watch of the feed. But the members do not
-//! remove the history after a standby's [witness](super::witness). A standby that was cut off
-//! fetches it page by page, and needs no new copy. That history counts towards the quota, so the
-//! primary's leader ends a hold that has become too large or too old.
+//! Clients see a compaction at once, and so does the watch with which a standby follows. But the
+//! members do not remove the history after a standby's [witness](super::witness), which thus is a
+//! *hold*. A standby that was cut off fetches that history page by page, and needs no new copy. The
+//! history counts towards the quota, so the primary's leader ends a hold that has become too large
+//! or too old.
 //!
-//! After a switch the same hold keeps what the source lacks. So the way back outlasts a source that
-//! is down or slow while clients compact.
+//! After a switch, this cluster sends its changes to the source, so that the source can lead again.
+//! This is the *way back*. The same kind of hold keeps what the source lacks, so the way back
+//! outlasts a source that is down or slow while clients compact.
 
 use std::time::Duration;
 
@@ -21,13 +23,14 @@ use crate::move_state::{HISTORY_TOPIC, MoveState, Step};
 
 /// The size of a page, apart from the rest of its last revision.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
-/// A standby that is silent for longer may be gone for good, and can still copy anew.
+/// A hold ends when it has not advanced for this time. Its standby may be gone for good, and
+/// otherwise can still copy anew.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// Compacted history that waits for a standby, or for the source of this cluster's own move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Hold {
-    /// The id of the standby's move.
+    /// The id of the standby's move, or of this cluster's own move for the way back.
     pub standby: u32,
     /// The first revision that is kept.
     pub revision: Revision,
@@ -74,7 +77,8 @@ impl Hold {
         (age > HOLD_TIME_MAX).then_some("the other cluster has not followed for an hour")
     }
 
-    /// Whether a view lacks that history all the same, as after a member has run short of room.
+    /// Whether a view lacks that history in spite of the hold, as after a member has run short of
+    /// room.
     pub fn is_gone_in<S: Reader>(self, view: &View<S>) -> bool {
         view.oldest_revision(&Span::ALL).is_ok_and(|oldest| oldest > self.revision)
     }
@@ -91,9 +95,10 @@ impl Hold {
     }
 }
 
-/// Whole revisions from `from` on, also compacted ones. There are none while the store is still
-/// writing the events of a large deletion. They end before revisions that a forced return has
-/// skipped, and those count as compacted. All but the last have about `bytes_max` together.
+/// The changes of whole revisions from `from` on, also compacted ones. All revisions but the last
+/// have about `bytes_max` together. The list is empty while the store is still writing the events
+/// of a large deletion. It ends before revisions that a forced return has skipped, and a request
+/// for those fails as compacted.
 pub(super) fn page<S: Reader>(
     view: &View<S>,
     from: Revision,
@@ -113,11 +118,13 @@ pub(super) fn page<S: Reader>(
         cursor = page.next;
         bytes += encoded.len();
         if bytes >= bytes_max {
+            // The page is full, so it goes on only to the end of the revision that it has begun.
             until = cursor.complete_up_to().unwrap_or(cursor.oldest_needed()).min(until);
         }
     }
 
     let unbroken = unbroken_length(from, &changes);
+    // The revisions from `from` on do not exist, unless the store is only still writing them.
     if unbroken == 0 && (!changes.is_empty() || cursor.complete_up_to() >= Some(until)) {
         return Err(StoreError::Compacted { requested: from, compacted: view.compacted() });
     }
@@ -125,7 +132,8 @@ pub(super) fn page<S: Reader>(
     Ok(changes)
 }
 
-/// The number of changes before the first gap in their revisions, which should begin at `from`.
+/// The number of changes before the first gap in their revisions, which should begin at `from` or
+/// right after it.
 fn unbroken_length(from: Revision, changes: &[KeyChange]) -> usize {
     let mut last = from;
     for (index, change) in changes.iter().enumerate() {
@@ -144,8 +152,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(own.filter(|it| it.holds_history).map(|it| it.revision))
     }
 
-    /// Holds the history since the switch before the source is asked, because that may be down.
-    /// A forced switch has left no way back.
+    /// Holds the history since the switch, unless there is a hold already. This comes before any
+    /// request to the source, which may be down. A forced switch has left no way back.
     pub async fn hold_history_since_switch(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         if state.forced_at.is_none() && witness::find(&*self.host.view()?, state.id)?.is_none() {
@@ -154,8 +162,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// Moves the hold to the revision that the source has. That costs an entry, so it is done only
-    /// when a compaction waits for it.
+    /// Moves the hold to `fed`, the revision that the source has. That costs an entry, so it is
+    /// done only when there is no hold yet, or a compaction waits for it.
     pub async fn hold_way_back(&self, fed: Revision) -> Result<(), MoveError> {
         let held = self.way_back_held_from(&*self.host.view()?)?;
         let compacted = self.progress()?.compacted;
@@ -166,9 +174,11 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// Fetches what the primary has compacted beyond the copy. Returns false if it has not kept
-    /// that.
+    /// Fetches the revisions that the primary has compacted and the copy lacks. Returns false if
+    /// the primary has not kept them.
     pub async fn follow_kept_history(&self) -> Result<bool, MoveError> {
+        // The first page begins with the copy's newest revision, to check that the history is the
+        // same.
         let first = self.progress()?.revision;
         let Some(primary) = self.ask_same_primary(Step::AskHistory(first)).await? else { return Ok(false) };
         let Some(changes) = primary.asked.history else { return Ok(false) };

@@ -1,4 +1,9 @@
 //! The leader in one stage of a move, and the schedule of its tasks.
+//!
+//! The other files of this module add their work as methods of [`Leader`]. A *stage* lasts until a
+//! new copy begins or the phase changes for good. A `Leader` belongs to one stage, and afterwards
+//! its reads and proposals fail with `MoveError::Outdated`. Each task shows its error to the
+//! operator as a *note* in the replicated state, under its own topic.
 
 use std::time::Duration;
 
@@ -39,7 +44,7 @@ impl<'h, H: Host> Leader<'h, H> {
         if progress.state.stage == self.stage { Ok(progress) } else { Err(MoveError::Outdated) }
     }
 
-    /// Proposes steps that hold for the whole stage, until the log has them.
+    /// Proposes steps that count throughout the stage, and repeats that after transient errors.
     pub async fn commit(&self, steps: &[Step]) -> Result<(), MoveError> {
         loop {
             match propose(self.host, self.stage, steps).await {
@@ -49,13 +54,14 @@ impl<'h, H: Host> Leader<'h, H> {
         }
     }
 
-    /// Enters the phase that follows `epoch`, and returns the new epoch.
+    /// Enters a phase, unless the move has left `epoch`. Returns the new epoch.
     pub async fn enter(&self, epoch: u32, phase: Phase) -> Result<u32, MoveError> {
         propose(self.host, epoch, &[Step::Enter(phase, String::new())]).await?;
         Ok(epoch + 1)
     }
 
-    /// Waits until the copy has a revision of the source. That of another history never comes.
+    /// Waits until the copy has a revision of the source. It fails if the source is found to have
+    /// another history, whose revisions would never come.
     pub async fn reach(&self, revision: Revision) -> Result<(), MoveError> {
         let reached = self.host.until(|it| it.revision >= revision || it.state.parting().is_some()).await;
         match reached.state.parting() {
@@ -64,7 +70,7 @@ impl<'h, H: Host> Leader<'h, H> {
         }
     }
 
-    /// The source's revision while it leads.
+    /// The source's revision, while the source leads. It fails if that is below the copy's.
     pub async fn source_revision(&self) -> Result<Revision, MoveError> {
         let own = self.progress()?.revision;
         let found = self.source().revision().await?;
@@ -80,7 +86,7 @@ impl<'h, H: Host> Leader<'h, H> {
     /// Shows a text to the operator, or removes it if it is empty.
     pub async fn note(&self, topic: &str, text: String) {
         if self.host.progress().state.notes.get(topic).map_or("", String::as_str) != text {
-            // The task's next round repeats it.
+            // A failure is ignored, because the task's next round repeats the note.
             let _ = propose(self.host, self.stage, &[Step::Note { topic: topic.to_owned(), text }]).await;
         }
     }
@@ -89,14 +95,15 @@ impl<'h, H: Host> Leader<'h, H> {
     pub async fn report(&self, topic: &str, result: Result<(), MoveError>) {
         let MoveState { phase, equal, .. } = *self.host.progress().state;
         if matches!(result, Err(MoveError::Diverged(_))) && !phase.source_leads() && equal.is_some() {
-            // The feed may seem to work again, but only a hash can show that all is well.
+            // The source has changed by itself while this cluster leads. Its feed may seem to work
+            // again, but only a hash can show that all is well.
             let _ = self.commit(&[Step::Unequal]).await;
         }
         match result {
             Ok(()) => self.note(topic, String::new()).await,
             Err(MoveError::Outdated) => {}
             Err(MoveError::Parted(reason)) => {
-                // The task's next round repeats it.
+                // A failure is ignored, because the task's next round repeats the finding.
                 let _ = self.record_parting(reason).await;
                 self.note(topic, String::new()).await;
             }
@@ -107,7 +114,8 @@ impl<'h, H: Host> Leader<'h, H> {
         }
     }
 
-    /// Runs work that burdens the source. If it fails, it is not repeated soon.
+    /// Runs work that burdens the source. If that fails, it shows the error and rests before it
+    /// returns, so that the work is not repeated soon.
     pub async fn sparingly<T: Clone>(
         &self,
         topic: &str,
@@ -129,7 +137,8 @@ impl<'h, H: Host> Leader<'h, H> {
         F: Future<Output = Result<(), MoveError>>,
     {
         loop {
-            // Together the tasks would be too large for the stack of a debug build.
+            // The task is boxed, because together the tasks would be too large for the stack of a
+            // debug build.
             self.report(topic, Box::pin(task()).await).await;
             self.host.sleep(pause).await;
         }

@@ -3,12 +3,16 @@
 //!
 //! # How it works
 //! The [phase](crate::move_state::Phase) is in the log, and decides which cluster makes changes.
-//! The leader runs [`lead`]: it copies the source, follows it with one watch, compares hashes,
-//! carries out orders, and feeds the source after a switch. Every member takes its clients'
-//! requests through [`front`].
+//! The leader runs [`lead`]: it copies the source, follows it with one watch, compares hashes, and
+//! carries out orders. After a switch it *feeds* this cluster's changes to the source, which keeps
+//! the *way back* open for a *return*. Every member takes its clients' requests through [`front`].
 //!
 //! Both are `async` functions over a [`Host`], which supplies time, the log and the source. They
 //! use nothing else, so a simulator runs the same decisions as the server.
+//!
+//! Times are counted in *units* of one election timeout. The *epoch* rises with each new phase. A
+//! *stage* lasts until a new copy begins or the phase changes for good, so it outlasts an abandoned
+//! switch or return. The leader starts its tasks anew in each stage.
 //!
 //! # Why only one cluster leads
 //! 1. A replica refuses its clients' changes unless the phase is `Leading`.
@@ -27,10 +31,11 @@
 //! on. Its fence is checked in its log, and stays while this cluster leads (`primary.rs`).
 //!
 //! # The last copy
-//! A source that was restored or has lost its disks must not cost the copy (`parting.rs`). A standby
-//! follows only a primary that proves that it has the same history (`witness.rs`). etcd can prove
-//! nothing, so it is believed unless it has shown another history. A standby rarely needs a new
-//! copy (`kept_history.rs`), and can lead with the old one until that is whole (`saved_copy.rs`).
+//! If the source was restored or has lost its disks, the copy may be the last one, and must be kept
+//! (`parting.rs`). A standby follows only a primary that proves that it has the same history
+//! (`witness.rs`). etcd can prove nothing, so it is believed unless it has shown another history. A
+//! standby rarely needs a new copy (`kept_history.rs`), and can lead with the old one until the new
+//! one is whole (`saved_copy.rs`).
 //!
 //! # Assumptions about etcd
 //! No other client writes to the source after a switch, and nobody else disarms its alarms during
@@ -77,6 +82,7 @@ use crate::move_state::{Phase, RIVAL_TOPIC};
 /// when the member no longer leads.
 pub async fn lead(host: &impl Host) {
     loop {
+        // The tasks must begin from a state that has all committed entries.
         while host.read_index().await.is_err() {
             host.sleep(host.config().pause()).await;
         }
@@ -84,6 +90,8 @@ pub async fn lead(host: &impl Host) {
         let state = host.progress().state;
         let leader = Leader { host, stage: state.stage };
         let unit = host.config().unit;
+        // These futures run only in the arms below that join them. The texts are the topics under
+        // which each task shows its errors to the operator.
         let compare =
             leader.repeat("comparison", unit, || leader.sparingly("comparison", leader.compare_if_due()));
         let status = leader.repeat("status", unit, || leader.follow_status());
@@ -118,7 +126,8 @@ pub async fn lead(host: &impl Host) {
             return;
         }
 
-        // A copy goes through several stages with one snapshot.
+        // The work is dropped when its stage ends. Only `copy::run` goes on through several stages,
+        // because it uses one snapshot for them.
         let copies = |phase: Phase| phase == Phase::Idle || phase.passes_reads_on();
         let has_ended = |it: &Progress| {
             if copies(state.phase) { !copies(it.state.phase) } else { it.state.stage != state.stage }

@@ -1,4 +1,8 @@
 //! Turns the changes of one revision into an operation that makes the same changes elsewhere.
+//!
+//! A watch shows only the changed keys. One operation must repeat all of them, so that it makes
+//! exactly one revision, and it must fit etcd's limit on the requests in a transaction. So long
+//! lists become nested transactions, and many deletions become ranges.
 
 use synod_storage::kv::{Reader, successor};
 use synod_storage::mvcc::{
@@ -8,7 +12,8 @@ use synod_storage::mvcc::{
 
 use crate::move_state::Step;
 
-/// etcd limits the sum of the widths of nested transactions. Four levels of this width fit.
+/// The most requests in each of several nested transactions. etcd limits the sum of their widths
+/// along the nesting, and four levels of this width fit.
 const NESTED_WIDTH: usize = TXN_OPERATIONS_MAX / 4;
 
 /// The changes of each revision.
@@ -16,15 +21,17 @@ pub(super) fn by_revision(changes: &[KeyChange]) -> Vec<&[KeyChange]> {
     changes.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision).collect()
 }
 
-/// Whether [`requests_for`] should get a view.
+/// Whether a revision has more changes than one transaction takes. [`requests_for`] should then get
+/// a view.
 pub(super) fn is_large(changes: &[KeyChange]) -> bool {
     changes.len() > TXN_OPERATIONS_MAX
 }
 
-/// The requests of a transaction. With a view that has the revision before, deletions of
-/// neighbouring keys become one.
+/// The requests of a transaction that makes the `changes` of one revision. With a view that has the
+/// revision before, deletions of neighbouring keys become one range.
 pub(super) fn requests_for<S: Reader>(changes: &[KeyChange], view: Option<&View<S>>) -> Vec<RequestOp> {
     let mut requests = Vec::new();
+    // A run is a single put, or deletions in ascending order of their keys.
     for run in changes.chunk_by(|one, next| one.deleted && next.deleted && one.kv.key < next.kv.key) {
         if run[0].deleted {
             add_deletions(run, changes, view, &mut requests);
@@ -62,7 +69,8 @@ pub(super) fn operation_of(success: Vec<RequestOp>) -> Operation {
     }
 }
 
-/// Adds a run of ascending deletions, which are among `all` changes of their revision.
+/// Adds the requests for a run of ascending deletions, which are among `all` changes of their
+/// revision. If a long run cannot be one range, each half is tried.
 fn add_deletions<S: Reader>(
     run: &[KeyChange],
     all: &[KeyChange],
@@ -88,7 +96,8 @@ fn add_deletions<S: Reader>(
         before.range(&count).map(|found| found.count.unsigned_abs())
     };
 
-    // One range does for the run if it has had just these keys, and the revision puts none into it.
+    // One range can stand for the run if it had exactly these keys before, and the revision puts no
+    // key into it.
     let has_only_these = found == Ok(run.len() as u64);
     if has_only_these && all.iter().all(|change| change.deleted || !span.contains(&change.kv.key)) {
         out.push(delete(count.range));

@@ -1,4 +1,10 @@
 //! Takes an operator's orders, at any member. The leader carries most of them out (`handover.rs`).
+//!
+//! An order names the phase that the operator wants: `Leading` for a switch, `Following` for a
+//! return, or `Finished`. It is stored in the log, and the member that has taken it waits for the
+//! result. Two forced orders are carried out by that member itself: the switch of a copy that does
+//! not follow, and the return at a fenced primary, which *overrules* the standby. A *unit* of time
+//! is one election timeout.
 
 use std::sync::Arc;
 
@@ -14,10 +20,10 @@ use super::primary::{AWAITS_SIGN_OF_LIFE, FENCED};
 use crate::held_keys_of;
 use crate::move_state::{Fence, MoveState, Order, Phase, Step};
 
-/// Stands for the phase in the order of a switch that is only rehearsed. A member of 0.1.4 refuses
-/// it, where it would ignore a new field, and switch.
+/// An operator's request has this text in place of a phase if a switch is only rehearsed. A member
+/// of version 0.1.4 refuses it, whereas it would ignore a new field, and really switch.
 pub const REHEARSAL: &str = "rehearsal";
-/// Stands for the phase in the order of [`fence`].
+/// An operator's request for [`fence`] has this text in place of a phase.
 pub const FENCE: &str = "fenced";
 /// The units of time for which a standby must be silent before its primary overrules it.
 const SILENCE_UNITS: u32 = 5;
@@ -62,6 +68,7 @@ fn course(state: &MoveState, order: Order) -> Result<Course, MoveError> {
     Err(MoveError::Obstacle(obstacle))
 }
 
+/// The current state, once no switch or return is under way.
 async fn state_at_rest(host: &impl Host) -> Result<Arc<MoveState>, MoveError> {
     host.read_index().await?;
     Ok(host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state)
@@ -125,6 +132,7 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
     }
 
     let steps = [Step::Fence(true)];
+    // The fence is entered as if a standby with a random id had raised it.
     let changes = changes_of(Some(host.entropy() as u32), Fence::BY_HAND.epoch, &steps);
     match check_replies(&steps, host.propose(changes).await) {
         // A standby has been quicker.
@@ -133,6 +141,7 @@ pub async fn fence(host: &impl Host) -> Result<(), MoveError> {
     }
 }
 
+/// Puts an order into the log, and waits until the leader has carried it out or refused it.
 async fn order_leader(host: &impl Host, state: &MoveState, order: Order) -> Result<(), MoveError> {
     propose(host, state.epoch, &[Step::Order(order)]).await?;
     let obstacle = match host.until(|it| it.state.order != Some(order)).await.state {
@@ -176,7 +185,7 @@ async fn force_stale(host: &impl Host, state: &MoveState) -> Result<(), MoveErro
         return leader.revert().await;
     }
     match propose(host, state.epoch, &[Step::ForceStale { skipped: host.config().skipped_revisions }]).await {
-        // The operator would see only a time-out.
+        // As a transient error, this would reach the operator only as a time-out.
         Err(MoveError::Unavailable(text)) if text.ends_with(OLDER_MEMBER) => Err(MoveError::Obstacle(text)),
         result => result,
     }
@@ -187,6 +196,7 @@ async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> 
     if !state.is_fenced() {
         return Ok(());
     }
+    // The text in `refusal` serves as a flag. Any request of the standby clears it (`primary.rs`).
     propose(host, state.epoch, &[Step::Refuse(AWAITS_SIGN_OF_LIFE.to_owned())]).await?;
     let is_heard = host.until(|it| it.state.refusal != AWAITS_SIGN_OF_LIFE).map(|_| true);
     let silence = host.sleep(host.config().unit * SILENCE_UNITS).map(|()| false);
@@ -199,7 +209,7 @@ async fn overrule(host: &impl Host, state: &MoveState) -> Result<(), MoveError> 
     }
 
     match propose(host, state.epoch, &[Step::Force { skipped: host.config().skipped_revisions }]).await {
-        // It is not fenced.
+        // The primary is no longer fenced.
         Err(MoveError::Outdated) => Ok(()),
         result => result,
     }

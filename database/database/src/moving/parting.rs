@@ -1,14 +1,16 @@
 //! Notices that the source has another history than the copy, and keeps the copy then.
 //!
 //! The source has *parted* from the copy if it is at a lower revision, or has made the copy's last
-//! revision a second time. The copy may then be the last one of its history. A note records this,
-//! and nothing is taken from the source or given up while it stands. A standby goes on serving its
-//! own state, and takes the note back when its primary shows that history again. In a move from
-//! etcd the copy becomes stale, because the clients must see what etcd has.
+//! revision a second time, with other changes. The copy may then be the last one of its history. A
+//! note in the replicated state records this, and nothing is taken from the source or given up
+//! while it stands. A standby goes on serving its own state, and takes the note back when its
+//! primary shows that history again. In a move from etcd the copy becomes stale, because the
+//! clients must see what etcd has.
 //!
-//! Leases, compactions and users do not come with the feed, which may notice another history later
-//! than they arrive. So they are read first, and taken only after a new watch has been compared.
-//! A deletion has no limit of size, so of a large one a sample is compared instead.
+//! Leases, compactions and users do not come with the watch that feeds the copy, and may arrive
+//! before that watch shows another history. So they are read first, and taken only after a new
+//! watch has shown the same changes in the copy's last revision. A deletion has no limit of size,
+//! so of a large one a sample is compared instead. A *unit* of time is one election timeout.
 
 use std::collections::BTreeMap;
 
@@ -24,16 +26,18 @@ use super::host::{Changes, Host, MoveError, MoveFlaw, Source as _, changes_of, c
 use super::leader::Leader;
 use crate::move_state::{HISTORY_TOPIC, Phase, Step};
 
-/// A tenth of the usual bump of a restore. etcd needs an hour of its highest load for as many.
+/// A source that has compacted so far beyond the copy has skipped revisions in a restore. This is a
+/// tenth of the usual skip, and etcd needs an hour of its highest load to make as many.
 const BUMP_MIN: Revision = 100_000_000;
 /// The units of time for which a new watch may be silent, if the source has something to send.
 const WATCH_SILENCE_UNITS: u32 = 3;
-/// It gets one more unit for so many changes of the revision, which the source must gather first.
+/// The watch gets one more unit for so many changes of the revision, which the source must gather
+/// first.
 const CHANGES_PER_UNIT: usize = 10_000;
 /// So many keys stand for a large deletion. They include its first and its last one.
 const SAMPLE_KEYS: usize = 16;
 
-/// How a new watch has ended that has shown no other history.
+/// The result of a new watch that has shown no other history.
 #[derive(PartialEq)]
 enum Inquiry {
     /// The source has shown all that it can.
@@ -83,9 +87,9 @@ impl<H: Host> Leader<'_, H> {
         if found < own { Err(self.parted(&format!("has gone back to revision {found}"))) } else { Ok(()) }
     }
 
-    /// A watch begins with the copy's last revision. If that is another one than the copy has, the
-    /// source has lost data, and has used the number again. A source that has parted must show that
-    /// it is the same one.
+    /// Compares the copy's last `revision` with the source's `changes` that begin there. If they
+    /// differ, the source has lost data, and has used the number again. If they cannot be compared,
+    /// it fails only for a source that has parted before, which must show the same history.
     pub fn check_overlap(&self, revision: Revision, changes: &[KeyChange]) -> Result<(), MoveError> {
         let start = changes.partition_point(|change| change.kv.mod_revision < revision);
         let length = changes[start..].partition_point(|change| change.kv.mod_revision == revision);
@@ -106,7 +110,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// The error for a source that has done something that its former history rules out.
+    /// The error for a source that has done something that its former history rules out. `evidence`
+    /// says what, as the predicate of a sentence.
     pub fn parted(&self, evidence: &str) -> MoveError {
         let advice = self.advice_for_last_copy();
         MoveError::Parted(format!(
@@ -152,7 +157,7 @@ impl<H: Host> Leader<'_, H> {
         let found = self.source_revision().await?;
         let revision = self.progress()?.revision;
         if revision <= 1 {
-            // Every history begins so, with no changes.
+            // Every history begins with revision 1, which has no changes to compare.
             self.check_witness().await?;
             self.check_not_parted()?;
             return Ok(Inquiry::Answered);
@@ -169,7 +174,8 @@ impl<H: Host> Leader<'_, H> {
         let units = if may_be_silent { 1 } else { WATCH_SILENCE_UNITS };
         let mut first = self.first_changes(&mut watch, units).await;
         if first.is_none() && !may_be_silent {
-            // A new watch would make the source begin its work again.
+            // A large revision gets more time on the same watch. A new watch would make the source
+            // begin its work again.
             first = self.first_changes(&mut watch, self.units_to_gather(revision)?).await;
         }
 
@@ -186,8 +192,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(Inquiry::Answered)
     }
 
-    /// Whether a revision is a large deletion, and the source has deleted as many keys in it, of
-    /// which some have the same versions. A watch would fetch all in each round, until the next
+    /// Whether a revision is a large deletion, and a sample shows the same one at the source. This
+    /// spares a watch, which would fetch all the deletions in each check, until there is a next
     /// revision.
     async fn has_same_large_deletion(&self, revision: Revision) -> Result<bool, MoveError> {
         let sample = sample_of_deletion(&*self.host.view()?, revision)?;
@@ -196,7 +202,8 @@ impl<H: Host> Leader<'_, H> {
         }
         let success = sample.iter().map(|read| RequestOp::Range(read.request.clone())).collect();
         let reads = Operation::Txn(TxnRequest { success, ..TxnRequest::default() });
-        // The watch decides if the source has compacted the versions, or has a fence.
+        // The reads fail if the source has compacted the versions, or has a fence. The watch then
+        // decides.
         let Ok(Outcome::Txn(answer)) = self.source().execute(&reads).await.map(|it| it.outcome) else {
             return Ok(false);
         };
@@ -217,7 +224,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(u32::try_from(changes / CHANGES_PER_UNIT).unwrap_or(u32::MAX))
     }
 
-    /// Returns `None` once a watch has received no bytes for so many units of time.
+    /// The first changes of a watch; `None` once it has received no bytes for so many `units` of
+    /// time.
     async fn first_changes(
         &self,
         watch: &mut impl Changes,
@@ -250,7 +258,8 @@ impl<H: Host> Leader<'_, H> {
             steps.push(Step::Enter(Phase::Stale, "etcd has another history than the copy".to_owned()));
         }
         let mut changes = changes_of(None, self.stage, &steps);
-        // A new phase drops the notes, so this one follows at once, in the next epoch.
+        // A new phase drops the notes. So the note comes after it in the same batch, and names the
+        // epoch that the phase begins.
         let note = [Step::Note { topic: HISTORY_TOPIC.to_owned(), text: reason }];
         changes.extend(changes_of(None, state.epoch + u32::from(is_stale_now), &note));
         steps.extend(note);
@@ -258,8 +267,9 @@ impl<H: Host> Leader<'_, H> {
     }
 }
 
-/// Counts the keys of a large deletion and reads some, before and after it. There are no reads for
-/// another revision, or if the one before is compacted.
+/// The reads that stand for a large deletion: a count of its range and some of its keys, each
+/// before and after it. The list is empty if `revision` is no large deletion, or if the one before
+/// is compacted.
 fn sample_of_deletion<S: Reader>(view: &View<S>, revision: Revision) -> Result<Vec<SampleRead>, MoveError> {
     if revision <= view.compacted() {
         return Ok(Vec::new());
@@ -303,7 +313,7 @@ fn compare_revision<S: Reader>(
     let mut own = history(view, revision, 1)?;
     own.retain(|change| change.kv.mod_revision == revision);
     // The store may still be writing the events of a large deletion, or its snapshot has lacked
-    // them.
+    // them. Then only the source's puts can be looked up.
     if own.is_empty() {
         for kv in lasting_puts(theirs) {
             let range = KeyRange::key(kv.key.clone());
@@ -315,7 +325,8 @@ fn compare_revision<S: Reader>(
         return Ok(Overlap::Unknown);
     }
 
-    // The search goes on where it has stopped, so the order must be the same too.
+    // `has_all` says that the source's changes are a subsequence of the own ones: each search goes
+    // on where the last has stopped.
     let mut rest = own.iter();
     let has_all = theirs.iter().all(|change| rest.any(|own| own.kv == change.kv));
     Ok(if lasting_puts(&own) != lasting_puts(theirs) {

@@ -1,8 +1,12 @@
 //! What a standby asks of its *primary*, and how that answers.
 //!
+//! A request is an [`Exchange`] with some steps. The primary's server proposes them with
+//! [`Exchange::receive`], and then reads its state with [`Exchange::answer`].
+//!
 //! The primary needs no settings for this. A *fence* in its state makes it refuse its own clients,
 //! and take the standby's revisions and leases instead. Replicas check the fence when they apply an
-//! entry, so no request can come too late.
+//! entry, so no request can come too late. An operator can also raise a fence *by hand*, or
+//! *overrule* the fence of a standby that is silent.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -22,17 +26,18 @@ use crate::query::fold_hash;
 
 /// The reason why a fenced cluster refuses changes, renewals and linearizable reads.
 pub const FENCED: &str = "this cluster is fenced, because its counterpart leads; use that one";
-/// A fenced primary that is told to lead by force has this as its refusal for a while. The next
-/// request of its standby removes it, at whichever member it arrives.
+/// A fenced primary that is told to lead by force has this text in [`MoveState::refusal`] while it
+/// listens for its standby. The next request of the standby removes it, at whichever member it
+/// arrives, and the order then fails.
 pub(super) const AWAITS_SIGN_OF_LIFE: &str = "the primary is waiting for a sign of life from its standby";
 /// What a primary with a fence by hand answers to every standby, until one says that it leads.
 pub(super) const FENCED_BY_HAND: &str =
     "the primary was fenced by hand. If no other cluster leads, `synod move back --force` there lifts that";
 /// What a primary answers to a standby while it has the fence of another one.
 pub(super) const TAKEN_OVER: &str = "another standby has taken over from the primary; follow that one";
-/// The epoch in which a standby only shows that it leads.
+/// A request with this epoch only shows that its standby leads.
 const SIGN_OF_LIFE_EPOCH: u32 = u32::MAX;
-/// No question about the witness has more bytes.
+/// No question about the witness has more bytes, so larger steps need not be decoded to find one.
 const QUESTION_BYTES_MAX: usize = 32;
 
 impl Exchange {
@@ -61,7 +66,7 @@ impl Exchange {
         matches!(self.question(), Some(Step::AskHistory(_)))
     }
 
-    /// The step whose answer has the witness. It comes alone.
+    /// The request's step, if it is one whose answer has the witness. Such a step comes alone.
     fn question(&self) -> Option<Step> {
         let [step] = &self.steps[..] else { return None };
         if step.len() > QUESTION_BYTES_MAX {
@@ -80,6 +85,8 @@ impl Exchange {
         let obstacle = |text: &str| Err(MoveError::Obstacle(text.to_owned()));
         let state = MoveState::of(view)?;
         let known = state.fences.get(&self.id).copied();
+        // Nothing is taken from an overruled standby. It learns of that from the fence in the
+        // answer.
         if known == Some(Fence::OVERRULED) {
             return Ok(());
         }
@@ -90,11 +97,12 @@ impl Exchange {
             return obstacle("the primary follows another cluster itself; finish that move first");
         }
         if state.is_fenced_by_hand() && self.steps != [Step::TakeFence.to_bytes()] {
-            // A standby that only follows is no reason to keep a fence by hand.
+            // Only a standby that leads counts as a sign of life here. One that merely follows is
+            // no reason to keep a fence by hand.
             let leads =
                 self.epoch == SIGN_OF_LIFE_EPOCH || self.steps.contains(&Step::Fence(true).to_bytes());
             if leads && state.refusal == AWAITS_SIGN_OF_LIFE {
-                // The next call repeats it.
+                // A failure is ignored, because the standby's next request repeats this.
                 propose(changes_of(None, state.epoch, &[Step::Refuse(String::new())])).await;
             }
             return obstacle(FENCED_BY_HAND);
@@ -113,6 +121,9 @@ impl Exchange {
             Step::Fence(true) => known != Some(Fence { epoch: self.epoch, is_raised: true }),
             Step::Fence(false) => state.fenced_by() == Some(self.id),
             &Step::Witness { revision, least, holds_history } => {
+                // The primary has the standby's history if its witness is at least at `least`, and
+                // it has reached the new revision. `None` is below any revision, so a first witness
+                // needs no earlier one.
                 let is_kin = witness.map(|it| it.revision) >= least && revision <= view.revision();
                 let is_news = |old: witness::Witness| {
                     let begins_hold = holds_history && !old.holds_history;
@@ -132,7 +143,8 @@ impl Exchange {
             return Ok(());
         }
         let replies = propose(changes).await;
-        // A witness has to wait while a member is older. The standby offers it again.
+        // The log refuses a witness while a member runs an older version. That is no error, because
+        // the standby offers it again.
         if matches!(steps[..], [Step::Witness { .. }]) { Ok(()) } else { check_replies(&steps, replies) }
     }
 
@@ -178,8 +190,9 @@ enum OnDamage {
     OmitHistory,
 }
 
-/// A hash of the history up to a revision. [`View::hash_kv`] also covers the place of a change in
-/// its transaction, which a watch does not tell.
+/// A hash of the history up to a revision, with which a standby and its primary are compared.
+/// [`View::hash_kv`] cannot serve, because it also covers the place of a change in its transaction,
+/// which a watch does not tell.
 pub fn history_hash<S: Reader>(view: &View<S>, revision: Revision) -> Result<u32, StoreError> {
     let mut sum = 0_u64;
     let mut bytes = Vec::new();

@@ -1,7 +1,9 @@
 //! Tells the operator of a second cluster that may take changes after a forced switch.
 //!
-//! A standby fences only a primary that has its id and no other fence. Any other cluster at that
-//! address may be unrelated or may be the right one, so neither is stopped.
+//! After a forced switch, the leader goes on calling the address of its lost primary. It fences
+//! only a primary that has the cluster id that it knows, and no fence of another standby. Any other
+//! cluster at that address is a *rival*. It may be unrelated, or may be the one that should lead,
+//! so neither cluster is stopped.
 
 use super::host::{Exchange, Host, MoveError, Source as _};
 use super::leader::Leader;
@@ -15,10 +17,12 @@ const OTHER_STANDBY: &str = "another standby has taken over from the primary too
      one of them, after you have saved what you need from it";
 
 impl<H: Host> Leader<'_, H> {
-    /// Fails if there is such a cluster. The call is also a sign of life, which keeps a primary
-    /// with a fence by hand from leading again.
+    /// Fails if there is a rival, with the warning for the operator. The call is also a sign of
+    /// life, which keeps a primary that an operator has fenced from being forced to lead again.
     pub async fn look_for_rival(&self) -> Result<(), MoveError> {
         let state = self.progress()?.state;
+        // Equal hashes show that the primary is back and follows this cluster. And a fenced cluster
+        // takes no changes itself.
         if !state.may_have_unfenced_primary() || state.equal.is_some() || state.is_fenced() {
             return Ok(());
         }

@@ -1,10 +1,14 @@
 //! Keeps a standby able to lead while it copies its primary anew.
 //!
-//! A new copy empties the store, and the primary may be lost before its base is complete. So each
-//! member saves the stale copy on its own disk, and the leader begins only when it has done so. A
-//! forced switch then *reverts*: the member that gets the order sends its saved copy through the
+//! A new copy empties the store, and has no whole state until its *base* is complete, that is, the
+//! pages with the versions up to the primary's compacted revision. The primary may be lost before
+//! that. So each member saves the stale copy on its own disk, and the leader begins only when it
+//! has saved its own.
+//!
+//! A forced switch then *reverts*: the member that gets the order sends its saved copy through the
 //! log, as the base of a further copy. One entry completes that base and lets the cluster lead, so
-//! the old keys never pass for those of the primary's later revision.
+//! the old keys never pass for those of the primary's later revision. A *unit* of time is one
+//! election timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +34,7 @@ fn is_worth_saving(state: &MoveState) -> bool {
 /// standby runs this.
 pub async fn tend_saved_copy(host: &impl Host) {
     let saved = host.saved_copy();
+    // `None` is below any revision, so a member without a saved copy lacks it too.
     let lacks = |it: &Progress| is_worth_saving(&it.state) && saved.revision() < Some(it.revision);
     let is_spare = |it: &Progress| it.state.is_whole() && saved.revision().is_some_and(|at| at < it.revision);
     loop {
@@ -54,14 +59,16 @@ impl<H: Host> Leader<'_, H> {
     /// Saves the whole copy of a standby, before a new one replaces it.
     pub async fn save_copy(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
-        // Without a witness, this is a first copy beside a member of 0.1.4.
+        // Without a noted witness, this is a first copy in a cluster with a member of version
+        // 0.1.4, which could not read `Step::Saved`.
         if own.state.proofs.witnessed.is_none() || self.has(MoveFlaw::ErasesFirst) {
             return Ok(());
         }
         if !is_worth_saving(&own.state) {
             return Ok(());
         }
-        // The earlier leader that has saved it may be gone.
+        // This member saves the copy even if an earlier leader has done so, because that one may be
+        // gone.
         save(self.host).await?;
         if own.state.proofs.saved != Some(own.revision) {
             propose(self.host, self.stage, &[Step::Saved(own.revision)]).await?;
@@ -69,8 +76,9 @@ impl<H: Host> Leader<'_, H> {
         Ok(())
     }
 
-    /// Fails as outdated if a new copy is still growing. The leader needs no primary for that, and
-    /// a forced switch should have all of it.
+    /// Fails as outdated if a new copy is still growing, so that the order is tried again. The
+    /// leader imports a downloaded snapshot without the primary, and a forced switch should have
+    /// all of it.
     pub async fn check_import_has_ended(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
         if own.state.phase != Phase::Copying {
@@ -95,6 +103,7 @@ impl<H: Host> Leader<'_, H> {
         let users = std::mem::take(&mut snapshot.users);
         let MoveState { id, cluster_id, term, is_standby, .. } = *state;
         self.commit(&[Step::Begin { id, cluster_id, term, compacted, users, is_standby }]).await?;
+        // `Begin` has started a new stage.
         self.stage += 1;
         self.commit(&lease_steps(&BTreeMap::new(), &snapshot.leases)).await?;
 

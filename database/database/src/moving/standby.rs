@@ -1,7 +1,9 @@
 //! The work of a standby's leader, where it differs from that in a move from etcd.
 //!
-//! The [fence](super::primary) stays from a switch until a return. A leader raises it again in
-//! its own epoch before it feeds the primary, which stops the requests of all earlier epochs.
+//! The leader talks to the primary in *exchanges*, which carry steps for the primary's log. The
+//! [fence](super::primary) stays from a switch until a return. Each fence names the standby's
+//! *epoch*, which rises with each new phase. A leader raises the fence again in the present epoch
+//! before it feeds its changes to the primary, which stops the requests of all earlier epochs.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +24,7 @@ impl<H: Host> Leader<'_, H> {
         self.host.progress().state.is_standby
     }
 
-    /// Sends steps to the primary, in as many requests as they need.
+    /// Sends steps to the primary, in as many requests as they need, and returns the last answer.
     pub async fn exchange(
         &self,
         epoch: u32,
@@ -62,10 +64,12 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// Fences this cluster, because an operator has let the primary lead without it.
+    /// Fences this cluster, because an operator has let the primary lead without it. Returns the
+    /// error for the operator.
     async fn give_way(&self, id: u32) -> MoveError {
         if !self.host.progress().state.is_fenced() {
-            // The next exchange repeats it.
+            // No epoch is later than `u32::MAX`, so no late step lifts this fence. A failure is
+            // ignored, because the next exchange repeats it.
             self.host.propose(changes_of(Some(id), u32::MAX, &[Step::Fence(true)])).await;
         }
         MoveError::Obstacle(
@@ -90,7 +94,8 @@ impl<H: Host> Leader<'_, H> {
 
         let has_compacted = primary.compacted > self.progress()?.compacted;
         if has_compacted || primary.leases != own.leases {
-            // The witness is also in a copy of the disks that lacks only later changes.
+            // The witness is not proof enough. An old copy of the primary's disks has it too, if
+            // that lacks only later changes.
             self.confirm_same_history().await?;
         }
         self.adopt_leases(epoch, &own, primary.leases).await?;
@@ -113,7 +118,8 @@ impl<H: Host> Leader<'_, H> {
         self.set_leases(epoch, &self.own_leases()?, &leases).await
     }
 
-    /// Fences the primary in an epoch, and returns its revision and its leases.
+    /// Fences the primary in an epoch, also in place of a fence that an operator has raised.
+    /// Returns the primary's revision, and its leases with their seconds to live.
     pub async fn begin_to_feed_primary(
         &self,
         epoch: u32,
@@ -170,7 +176,10 @@ impl<H: Host> Leader<'_, H> {
         }
         let Some(forced_at) = state.forced_at else { return };
 
+        // This cluster began to lead at this revision, which the old primary is assumed never to
+        // reach.
         let first_own = forced_at.saturating_add_unsigned(self.host.config().skipped_revisions);
+        // Sends one step, and returns whether the primary has accepted the request.
         let is_done = async |step: Step| {
             let request =
                 Exchange { epoch: state.epoch, steps: vec![step.to_bytes()], ..Exchange::of(state.id) };

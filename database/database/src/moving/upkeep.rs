@@ -1,4 +1,12 @@
-//! Asks the source for what its watch does not show, and compares the hashes of both clusters.
+//! Asks the source for what its watch does not show: its term, alarms, leases, compactions and
+//! users. It also compares the hashes of both clusters. The leader repeats each of these as a task.
+//!
+//! The answers may be old when they reach the log, and a client may have used the id of an ended
+//! lease for a new one. Most of the care about leases keeps an old answer from ending the new
+//! lease.
+//!
+//! At etcd, a fence is the alarm CORRUPT for a made-up member id. That id names the move and its
+//! *epoch*, which rises with each new phase. A *unit* of time is one election timeout.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +18,8 @@ use super::leader::{LONG_REST_FACTOR, Leader};
 use crate::auth::auth_version_of;
 use crate::move_state::{MoveState, Phase, Step, UNKNOWN_TTL};
 
-/// A fence's member id has these 16 bits, 24 of the move's id, and 24 of the epoch.
+/// The top 16 bits of a fence's member id. 24 bits of the move's id follow, and then 24 of the
+/// epoch.
 const FENCE_PREFIX: u64 = 0x5f0d;
 /// The member id of a fence that an operator has raised. No move lifts it, since no epoch is so
 /// high.
@@ -19,16 +28,19 @@ pub const FENCE_BY_HAND: u64 = FENCE_PREFIX << 48 | 0xff_ffff;
 pub(super) const LEASE_REQUESTS_MAX: usize = 64;
 /// The most leases in one entry.
 const ENTRY_LEASES_MAX: usize = 50_000;
-/// Where time matters, up to so many leases are all read again, in case that an id was used again.
+/// Where time matters, all leases are read again only if there are at most so many. That would show
+/// an id that was used again.
 pub(super) const REREAD_LEASES_MAX: usize = 1_000;
 /// The least units of time before hashes that have differed are compared again.
 const DIVERGED_REST_UNITS: u32 = 5;
 
-/// The leases whose times the source is asked for.
+/// Which leases the source is asked for their times to live.
 #[derive(Clone, Copy, PartialEq)]
 enum Times {
+    /// Those for which the copy has no time.
     OnlyUnknown,
-    /// The list of ids does not show that a lease has ended, and another one has got its id.
+    /// All of them, because the list of ids does not show that a lease has ended and another one
+    /// has got its id.
     All,
 }
 
@@ -44,7 +56,7 @@ pub(super) struct LeaseBaseline {
     pub revision: Revision,
     /// The leases, with their seconds to live.
     pub leases: BTreeMap<LeaseId, i64>,
-    /// The count of [`MoveState::grants`].
+    /// The count of [`MoveState::grants`] at that time.
     grants: u64,
 }
 
@@ -97,6 +109,8 @@ impl<H: Host> Leader<'_, H> {
         let state = self.progress()?.state;
         let first = fence(&state, 0);
         let present = fence(&state, state.epoch);
+        // The fences of one move are ordered by their epochs, so `first..present` has the earlier
+        // ones.
         let mut result = Ok(());
         for id in alarms {
             if (first..present).contains(&id) {
@@ -117,13 +131,15 @@ impl<H: Host> Leader<'_, H> {
     }
 
     async fn follow_leases_and_compactions_with(&self, times: Times) -> Result<(), MoveError> {
-        // A switch sets the leases itself, and older knowledge must not overwrite them.
+        // A switch sets the leases itself, and older knowledge must not overwrite them. So this
+        // waits for its end, and the steps count only in this epoch.
         let epoch = self.host.until(|it| it.state.phase == it.state.phase.at_rest()).await.state.epoch;
         if self.is_standby() {
             return self.follow_primary(epoch).await;
         }
 
-        // The own ones come first, so that a lease that was just granted does not count as ended.
+        // The copy's leases are read before the source's, so that a lease that was just granted
+        // does not count as ended.
         let own = self.lease_baseline()?;
         let mut theirs = BTreeMap::new();
         let mut wanted = Vec::new();
@@ -139,11 +155,12 @@ impl<H: Host> Leader<'_, H> {
 
         let changed = changed_leases(&own.leases, &theirs);
         if !changed.is_empty() {
-            // The keys of an ended lease go before it.
+            // The copy must have deleted the keys of an ended lease before it drops the lease.
             self.catch_up().await?;
             self.confirm_same_history().await?;
             if own.leases.keys().any(|id| !theirs.contains_key(id)) {
-                // A client may have used an id again meanwhile, and have its acknowledgement.
+                // A client may have used the id of an ended lease again meanwhile, and have its
+                // acknowledgement. So leases that are listed again stay.
                 for id in self.source().leases().await? {
                     if let Some(ttl) = own.leases.get(&id) {
                         theirs.entry(id).or_insert(*ttl);
@@ -167,13 +184,15 @@ impl<H: Host> Leader<'_, H> {
         Ok(leases)
     }
 
-    /// Looks at the leases that a round has just changed. Its entry may have overwritten a later
-    /// grant of the same id, if the log has not counted that one.
+    /// Reads the leases again that a round has just changed, and restores those that the copy lacks
+    /// or has with a shorter time. The round's entry may have overwritten a later grant of the same
+    /// id, if [`MoveState::grants`] has not counted that one.
     async fn restore_later_leases(&self, epoch: u32, mut ids: Vec<LeaseId>) -> Result<(), MoveError> {
         let present = self.source().leases().await?;
         ids.retain(|id| present.contains(id));
         if ids.len() > REREAD_LEASES_MAX {
-            // So many are new only after a copy or a pause, and ended ones are the greater loss.
+            // So many change only after a copy or a pause. Then only those that the copy lacks are
+            // read, since a missing lease is worse than a short one.
             let own = self.own_leases()?;
             ids.retain(|id| !own.contains_key(id));
         }
@@ -190,7 +209,8 @@ impl<H: Host> Leader<'_, H> {
         Ok(LeaseBaseline { revision: view.revision(), leases: view.leases()?.into_iter().collect(), grants })
     }
 
-    /// Takes the source's leases, except those of which the copy has had news since `own`.
+    /// Takes the source's leases, `theirs`, except those of which the copy has had news since the
+    /// baseline `own`.
     pub async fn adopt_leases(
         &self,
         epoch: u32,
@@ -198,7 +218,10 @@ impl<H: Host> Leader<'_, H> {
         mut theirs: BTreeMap<LeaseId, i64>,
     ) -> Result<(), MoveError> {
         let present = self.own_leases()?;
+        // A lease that has ended here since the baseline must not come back.
         theirs.retain(|id, _| present.contains_key(id) || !own.leases.contains_key(id));
+        // A lease keeps its present time if it was set since the baseline. One that the source has
+        // not listed also stays if a newer key shows that its id is in use again.
         for (id, ttl) in &present {
             let has_changed = own.leases.get(id) != Some(ttl);
             let stays = if theirs.contains_key(id) {
@@ -212,7 +235,9 @@ impl<H: Host> Leader<'_, H> {
         }
 
         let mut steps = lease_steps(&present, &theirs);
-        // Most clients choose no ids, and a member can then still go back to 0.1.4.
+        // `LeasesSince` also spares grants that reach the log before this entry. It is used only
+        // once a client has chosen an id. Most never do, and a member can then still go back to
+        // version 0.1.4.
         if self.progress()?.state.grants.count() > 0 {
             for step in &mut steps {
                 if let Step::Leases(leases) = step {
@@ -237,6 +262,7 @@ impl<H: Host> Leader<'_, H> {
         Ok(self.host.view()?.leases()?.into_iter().collect())
     }
 
+    /// Proposes the steps that turn the leases `own` into `theirs`, in this epoch.
     pub async fn set_leases(
         &self,
         epoch: u32,
@@ -246,7 +272,8 @@ impl<H: Host> Leader<'_, H> {
         propose(self.host, epoch, &lease_steps(own, theirs)).await
     }
 
-    /// Finds the compacted revision by bisection. A watch would tell it, but may read all history.
+    /// Repeats the source's compaction, up to the copy's revision. It finds the compacted revision
+    /// by bisection, because a watch, which would tell it, may read all history.
     async fn follow_compactions(&self) -> Result<(), MoveError> {
         let own = self.progress()?;
         // During the bisection, the source lacks the revision `gone` and is taken to have `kept`.
@@ -281,15 +308,16 @@ impl<H: Host> Leader<'_, H> {
         Ok(found.map(|found| found.revision > revision.max(1) || found.enabled != own.enabled))
     }
 
-    /// Copies the users if they have changed. Only a snapshot has the hashes of their passwords.
-    /// `if_unknown` decides if the source does not tell whether they have.
+    /// Copies the users if they have changed. That takes a snapshot, because only a snapshot has
+    /// the hashes of their passwords. With `if_unknown`, they are also copied if the source does
+    /// not tell whether they have changed.
     pub async fn follow_users(&self, if_unknown: bool) -> Result<(), MoveError> {
         let epoch = self.progress()?.state.epoch;
         if !self.have_users_changed().await?.unwrap_or(if_unknown) {
             return Ok(());
         }
 
-        // If this fails, the source is spared a snapshot.
+        // These checks come before the download, so that a failure spares the source a snapshot.
         if self.progress()?.state.phase == Phase::Following && self.is_standby() {
             self.catch_up().await?;
             self.check_witness().await?;
@@ -320,7 +348,8 @@ impl<H: Host> Leader<'_, H> {
         let began = self.host.now();
         let result = self.compare(Urgency::Routine).await;
         if let Err(MoveError::Diverged(_)) = result {
-            // That stays so until an operator replaces the source.
+            // The difference stays until an operator replaces the source, so a long rest follows.
+            // The error is shown here, and `Outdated` below keeps the caller from showing it again.
             self.report("comparison", result.clone()).await;
             let is_mended = async {
                 self.host.until(|it| it.state.equal.is_some()).await;
@@ -352,7 +381,9 @@ impl<H: Host> Leader<'_, H> {
             return Err(MoveError::Diverged(format!("{name} has made revision {revision} by itself")));
         }
 
-        // The hashes can be equal only if both clusters have compacted the same revisions.
+        // The hashes can be equal only if both clusters have compacted the same revisions, so this
+        // cluster repeats the source's compaction. It does not after a forced switch, when the
+        // source may have another history.
         let may_be_foreign = own.state.forced_at.is_some() && own.state.equal.is_none();
         if is_known && compacted > own.compacted && !may_be_foreign {
             if state.phase.source_leads() {
@@ -371,7 +402,8 @@ impl<H: Host> Leader<'_, H> {
 
         if !self.host.has_hash(view, hash).await? {
             if state.phase.source_leads() {
-                // A copy that merely differs is given up, and that of a lost history must not be.
+                // `Diverged` would make the copy stale and let a new one replace it. That must not
+                // happen if the source has lost the copy's history.
                 self.look_for_other_history().await?;
             }
             return Err(MoveError::Diverged(format!(
@@ -388,7 +420,9 @@ impl<H: Host> Leader<'_, H> {
             self.follow_users(true).await?;
             // The copy then has all that was acknowledged while requests were passed on.
             self.catch_up().await?;
-            // No member has repeated the grants of that time, and a forced switch may follow.
+            // No member has repeated the grants from the time when requests were passed on, and a
+            // forced switch may follow. So all times are read, unless an operator waits, the leases
+            // are many, and an earlier comparison has read them.
             let is_first = self.progress()?.state.equal.is_none();
             let is_cheap = self.own_leases()?.len() <= REREAD_LEASES_MAX;
             let may_take_long = is_first || urgency == Urgency::Routine;

@@ -1,9 +1,11 @@
-//! The transactions that repeat some revisions at the source, all on their way at once.
+//! A *window*: the transactions that repeat some of this cluster's revisions at etcd after a
+//! switch, all on their way at once.
 //!
-//! The source reorders requests that arrive together, and a transaction makes only one revision.
-//! So the changes of a revision are guarded by comparisons that hold only right before it. Small
-//! revisions form a *group*: one transaction has a branch for each, and is sent once for each.
-//! Every copy makes the revision that is due. One that overtakes the group before changes nothing.
+//! etcd reorders requests that arrive together, and a transaction makes only one revision. So the
+//! changes of a revision are guarded by comparisons that hold only right before it. Small revisions
+//! form a *group*: one transaction has a branch for each revision, and is sent as many times as it
+//! has branches. Whichever copy arrives makes the revision that is due. A copy that overtakes the
+//! previous group changes nothing, and the next window sends what is then missing.
 
 use std::collections::BTreeSet;
 
@@ -16,21 +18,23 @@ use synod_storage::mvcc::{
 use super::host::{Executed, MoveError};
 use super::operations::{by_revision, is_large, requests_for};
 
-/// The limits of a group. etcd keeps up to 100,000 entries of its log in memory.
+/// The limits of a group. Each copy is an entry of etcd's log, of which etcd keeps up to 100,000 in
+/// memory.
 const GROUP_CHANGES_MAX: usize = 8;
 const GROUP_BYTES_MAX: usize = 6_000;
 
 pub(super) struct Window<'c> {
-    /// One for each revision.
+    /// The transactions to send, one for each revision. Those of a group are equal.
     pub operations: Vec<Operation>,
     /// The changes of each of these revisions, in their order.
     revisions: Vec<&'c [KeyChange]>,
-    /// For each operation, the index at which its group begins.
+    /// For each operation, the index in `revisions` at which its group begins.
     groups: Vec<usize>,
 }
 
 impl<'c> Window<'c> {
-    /// Takes at least the first revision of `changes`, which follow the change `last`.
+    /// A window with at least the first revision of `changes`. `last` is the change before them, if
+    /// it is known.
     pub fn new<S: Reader>(view: &View<S>, mut last: Option<&'c KeyChange>, changes: &'c [KeyChange]) -> Self {
         let mut revisions = by_revision(changes);
         revisions.truncate(window_length(&revisions));
@@ -58,7 +62,8 @@ impl<'c> Window<'c> {
         Window { operations, revisions, groups }
     }
 
-    /// The last change that the source has, after these results of the first operations.
+    /// The last change that the source has, after these results of the first operations. It fails
+    /// unless they have made the window's first revisions, at least one, each under its own number.
     pub fn confirmed(&self, results: Vec<Result<Executed, MoveError>>) -> Result<&'c KeyChange, MoveError> {
         let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
         // For each branch that was taken, its index in `revisions` and the revision it has made.
@@ -138,6 +143,7 @@ fn guards(last: Option<&KeyChange>, next: &KeyChange) -> Vec<Compare> {
     let mut guards = vec![is_not_made, has_version_before];
     if let Some(last) = last {
         let mod_revision = if last.deleted { 0 } else { last.kv.mod_revision };
+        // A key that does not exist compares as revision 0.
         guards.push(compare(last, Equal, Mod(mod_revision)));
     }
     guards

@@ -2,13 +2,18 @@
 //!
 //! A cluster that was restored, or started on empty disks, may keep its id and use revisions again.
 //! Once it has compacted beyond the copy, no event can show that. So a standby leaves a *witness*
-//! with its revision at its primary, as the writer of a backup leaves its record, and notes that in
-//! its own log. A restore drops the witness, empty disks never had it, and an old copy of the disks
-//! has an old one. From such a primary the standby takes nothing. Without a recent note, it cannot
-//! tell an old witness from its last one. Then only a witness of the copy's own revision counts.
+//! with its revision at its primary, as the writer of a backup leaves its record, and *notes* that
+//! revision in its own log. A restore drops the witness, empty disks never had it, and an old copy
+//! of the disks has an old one. From such a primary the standby takes nothing. Without a recent
+//! note, it cannot tell an old witness from its last one. Then only a witness of the copy's own
+//! revision counts.
 //!
 //! Like the record of a backup, a witness also holds the history after it (`kept_history.rs`). A
 //! cluster that leads in its source's place holds the way back with a witness of its own move.
+//!
+//! The functions on a store run in the replicas that keep witnesses. The methods of `Leader` are
+//! the standby's side. They compare witnesses as `Option<Revision>`, where a missing one is below
+//! all others.
 
 use bytes::Bytes;
 use synod_storage::kv::{Kv, Reader};
@@ -20,8 +25,8 @@ use crate::codec::{Codec as _, decode_stored, record};
 use crate::move_state::Step;
 
 const META_WITNESSES: &[u8] = b"standbys";
-/// The most witnesses. Those of copies that have failed are the first to make room, and then the
-/// oldest.
+/// The most witnesses. To make room, the oldest one that was never renewed goes, since its copy has
+/// probably failed, or else the oldest of all.
 const WITNESSES_MAX: usize = 64;
 /// The name of the standbys' hold on the sweep.
 const HOLDER: &str = "standbys";
@@ -34,7 +39,7 @@ pub(crate) struct Witness {
     pub revision: Revision,
     /// Whether the members keep the history from that revision on.
     pub holds_history: bool,
-    /// Whether the standby has come back to it, which it does once its copy is complete.
+    /// Whether the standby has renewed it, which it does once its copy is complete.
     pub is_renewed: bool,
 }
 
@@ -121,9 +126,11 @@ impl<H: Host> Leader<'_, H> {
         }
     }
 
-    /// As [`Leader::ask_primary`], but fails if the primary has lost the witness.
+    /// As [`Leader::ask_primary`], but fails if the primary's witness is missing or older than the
+    /// noted one.
     pub async fn ask_same_primary(&self, step: Step) -> Result<Option<Primary>, MoveError> {
-        // A later renewal must not count against this answer.
+        // The note is read before the request, because a later renewal must not count against this
+        // answer.
         let state = self.progress()?.state;
         let primary = self.ask_primary(state.id, step).await?;
         let is_lost = primary.as_ref().is_some_and(|it| it.asked.witness < state.proofs.witnessed);
@@ -148,6 +155,8 @@ impl<H: Host> Leader<'_, H> {
             return Ok(());
         }
 
+        // The primary takes the offer only if it has a witness of at least `least`. That is the
+        // recent note, or else whatever witness the primary has now.
         let noted = own.state.proofs.recent_witness();
         let mut least = noted;
         if noted.is_none() {
@@ -155,7 +164,8 @@ impl<H: Host> Leader<'_, H> {
             least = primary.asked.witness;
         }
         if noted.is_none() && least < Some(own.revision) {
-            // Any primary would take this offer, and pass for the right one from then on.
+            // No witness vouches for this primary. Any would take the offer, and pass for the right
+            // one from then on. So its history is compared first.
             self.catch_up().await?;
             self.confirm_same_history().await?;
         }
@@ -176,7 +186,8 @@ impl<H: Host> Leader<'_, H> {
         standby: u32,
         revision: Revision,
     ) -> Result<Option<Revision>, MoveError> {
-        // Another leader may choose another id, and nobody would release the history of this one.
+        // This witness holds no history. Another leader may choose another id for the move, and
+        // nobody would then release the hold.
         let offer = Step::Witness { revision, least: None, holds_history: false };
         Ok(self.ask_primary(standby, offer).await?.and_then(|primary| primary.asked.witness))
     }
@@ -188,10 +199,12 @@ impl<H: Host> Leader<'_, H> {
     }
 
     /// Gives a primary that is equal up to `revision` a witness, before it leads again. It may have
-    /// been restored from a snapshot of this cluster.
+    /// been restored from a snapshot of this cluster, which has dropped its witness.
     pub async fn adopt_primary(&self, revision: Revision) -> Result<(), MoveError> {
         let state = self.progress()?.state;
         let found = self.leave_first_witness(state.id, revision).await?;
+        // The note must go back to what the primary has, or the primary would count as parted after
+        // the return.
         if found < state.proofs.witnessed {
             return propose(self.host, self.stage, &[Step::Witnessed(found)]).await;
         }
