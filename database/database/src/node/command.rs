@@ -12,11 +12,13 @@ use crate::watch::{WatchControl, WatchOutput};
 use crate::{Answer, Consistency, LeaseTime, MembershipRefusal, Query};
 
 /// A request of this node's clients. The ids of commands grow, and stay below 2^62. A driver should
-/// begin them at random: a node on an older copy of its disk then notices its former changes.
+/// begin them at random. A node on an older copy of its disk uses a boot number again, and can then
+/// tell by their ids that changes in the log are not of this life.
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Command {
-    /// Several commands. The first has the id of the batch, the others the ids that follow.
+    /// Several commands. The first has the id of the batch, and the others have the ids that
+    /// follow.
     Batch(Vec<Command>),
     /// A change. An operation is answered by [`Reply::Applied`], a change of the members by
     /// [`Reply::Membership`], and any other by [`Reply::Completed`].
@@ -121,7 +123,7 @@ pub enum Refusal {
     BadTarget,
     /// This node does not lead.
     NotLeader,
-    /// This member runs a program that does not know the change. Nothing was done.
+    /// The named member is not known to run a program that reads the change. Nothing was done.
     Outdated(NodeId),
     /// The present phase of a move from another cluster does not allow it. Nothing was done.
     Moving,

@@ -28,7 +28,8 @@ pub struct NodeConfig {
     /// no leader until it has caught up. Set this at each start, until
     /// [`Node::recovered_at`](super::Node::recovered_at) has had a value.
     pub recovers: bool,
-    /// What is left of its log, if damage to that is all that it has lost, and at this start.
+    /// What is left of its damaged log, from which it can fetch the lost entries without a leader.
+    /// It is set only if the member has lost nothing else, and has lost them at this start.
     pub remnant: Option<Remnant>,
     /// A known bug of the recovery, switched on by tests.
     #[doc(hidden)]
@@ -58,7 +59,7 @@ impl NodeConfig {
     }
 }
 
-/// The settings of consensus and of pending requests at a node.
+/// The settings of consensus and of pending requests, which together form a node's *group*.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
     /// The times and limits of consensus. Those of flow control are multiples of its limits.
@@ -116,6 +117,6 @@ pub struct StartState {
     pub leases: Vec<(LeaseId, Duration)>,
     /// The format level that is needed to read the log.
     pub level: Level,
-    /// The last boot of the node that changed something.
+    /// The number of this node's last boot from which the replica has applied a change.
     pub boot: u64,
 }

@@ -1,4 +1,5 @@
-//! The short text of messages, commands, replies, events, writes, jobs and timers.
+//! The short texts of a node's messages, commands, replies, events, writes, jobs and timers. They
+//! take the place of derived `Debug` output, and so are what traces and diagrams show.
 
 use std::fmt::{self, Debug, Display, Formatter};
 
@@ -39,7 +40,7 @@ fn range(request: &RangeRequest) -> impl Display + '_ {
     })
 }
 
-/// The first operation if all conditions hold, and the number of the others.
+/// The first request of the branch for success, and the number of all other requests.
 fn txn(txn: &TxnRequest) -> impl Display + '_ {
     fmt::from_fn(|f| {
         f.write_str("txn ")?;

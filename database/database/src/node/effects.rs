@@ -1,4 +1,7 @@
 //! The effects of a node's step, with the state that follows from them: writes and timers.
+//!
+//! The parts of the node act through [`Fx`]. Raft is a machine of its own inside the node, and
+//! [`RaftScope`] turns its effects into those of the node.
 
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
@@ -20,14 +23,14 @@ pub(super) struct Fx<'a, 'f> {
     pub timers: &'a mut Timers,
 }
 
-/// The part of the log that Raft still needs or has not synced.
+/// Which writes of the log Raft still needs, and which are not synced. A ticket identifies a write.
 #[derive(Debug, Default)]
 pub(super) struct LogUsage {
     /// Raft's last write, unless it is durable.
     pub unsynced: Option<Ticket>,
     /// The bytes of entries in the writes that are not durable.
     pub unsynced_bytes: Backlog<Ticket>,
-    /// The last write of all.
+    /// The node's last write, whether of Raft or of the boot number.
     pub last: Ticket,
     /// The oldest write that Raft still needs.
     pub needed: Ticket,
@@ -41,7 +44,8 @@ pub(super) struct Timers {
 }
 
 impl Fx<'_, '_> {
-    /// Arms the timer for a request that has waited since `oldest`, unless an older one has.
+    /// Arms the timer at which a request that has waited since `oldest` times out. If it is armed
+    /// already, that is for an older request. `None` means that no request waits.
     pub fn arm_request_timer(&mut self, cx: &Context<'_>, oldest: Option<Mono>) {
         if !self.timers.request
             && let Some(oldest) = oldest
@@ -147,6 +151,8 @@ impl Scope<RaftNode, Node> for RaftScope<'_> {
         self.outputs.push_back(RaftOutput::Event(event));
     }
 
+    /// This only notes the ticket. The node truncates the log at the end of its step, after it has
+    /// made sure that its boot number survives.
     fn forget(&mut self, before: Ticket, _: &mut Effects<'_, Node>) {
         self.log.needed = before;
     }

@@ -10,7 +10,9 @@
 //! | not on disk, or not applied | [`GroupConfig::backlog_bytes_max`] | The node takes no more. |
 //!
 //! So a slow disk or replica slows its member down, and a slow majority slows the clients down. The
-//! origin of a refused change sends it again, or tells its client that nothing was done.
+//! *origin* of a change is the node where its client waits. After a refusal, it sends the change
+//! again, or tells its client that nothing was done. A *reservation* is the leader's claim on the
+//! keys of a transaction over several shards.
 //!
 //! The bounds are multiples of Raft's, so that they fit together in any configuration. Each may be
 //! exceeded by one change or batch, so that the largest change always gets through.
@@ -22,7 +24,8 @@ use super::GroupConfig;
 /// The bound of pending changes, and that of a backlog, in multiples of the uncommitted bytes.
 const WAITING_PER_UNCOMMITTED: usize = 4;
 
-/// The bytes of work that was handed out and is not finished. `K` is its place in the order.
+/// The bytes of work that was handed out and is not finished. Work ends in order, and `K` is a
+/// place in that order: the ticket of a write, or the index of an entry.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backlog<K> {
     /// The oldest first.
@@ -66,9 +69,9 @@ impl GroupConfig {
         self.raft.uncommitted_bytes_max.saturating_mul(WAITING_PER_UNCOMMITTED)
     }
 
-    /// The bytes of a node's oldest pending changes that are proposed. Raft takes or refuses a
-    /// batch as a whole, so a leader stays well below its limit. A follower leaves room in its send
-    /// queue for its acknowledgements.
+    /// The *window*: how many bytes of its oldest pending changes a node proposes at a time. Raft
+    /// takes or refuses a batch as a whole, so a leader stays well below Raft's limit. A follower
+    /// leaves room in its send queue for its acknowledgements.
     pub(super) fn window_bytes(&self, leads: bool) -> usize {
         if leads { self.raft.uncommitted_bytes_max.div_ceil(2) } else { self.raft.inflight_bytes_max }
     }

@@ -1,4 +1,8 @@
 //! Raft with its queues, and the positions in the log that the other parts of the group go by.
+//!
+//! The other parts do not step Raft. They queue commands with [`Consensus::request`], each with the
+//! reason by which `raft_loop.rs` later handles its reply. This file also decides whether a change
+//! may be written yet, by the [format levels](crate::level) that the members read.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,7 +27,8 @@ pub(in crate::node) struct Consensus {
     pub raft: RaftNode,
     pub role: Role,
     pub term: Term,
-    /// The leader that clients are told of.
+    /// The leader that clients are told of. It may stay for a moment while Raft suspects it. A
+    /// member that recovers names no other member.
     pub leader: Option<NodeId>,
     /// The first entry of this node's term, once it is committed; only while the node leads.
     pub established: Option<Index>,
@@ -42,7 +47,7 @@ pub(in crate::node) struct Consensus {
     applied: Index,
     /// The entries that were passed to the replica and are not applied.
     unapplied: Backlog<Index>,
-    /// The term and the last entry of the furthest append that came while the node was backlogged.
+    /// The term and the last entry of the furthest append that was dropped because of a backlog.
     dropped: (Term, Index),
     /// The format level that is needed to read the log.
     level: Level,
@@ -63,6 +68,7 @@ pub(in crate::node) enum RaftRequest {
     Revoke(LeaseId),
     /// The renewal of a lease with a checkpoint.
     Renew(LeaseId),
+    /// A change of Raft's configuration to that of the list of members.
     Configure,
 }
 
@@ -125,7 +131,7 @@ impl Consensus {
         self.inputs.push_back(Input::Command { id, command });
     }
 
-    /// Ends a command for Raft, and returns its reason.
+    /// Ends a command for Raft, and returns why it was given.
     pub fn take_request(&mut self, id: RequestId) -> RaftRequest {
         self.requests.remove(&id).unwrap_or_else(|| panic!("expected an open request to Raft, found {id:?}"))
     }
@@ -206,7 +212,8 @@ impl Consensus {
         self.unapplied_changes_after(Index(0)).map(|(_, change)| change)
     }
 
-    /// Whether one of them begins a phase of a move, or concerns a fence. Others are not decoded.
+    /// Whether an unapplied change begins a phase of a move, or concerns a fence. Entries of other
+    /// format levels are not decoded.
     pub fn has_unapplied_phase(&self) -> bool {
         let last = self.raft.last_index();
         let commands = self.raft.log().range(self.applied.min(last), last).filter_map(command_of);
@@ -233,14 +240,15 @@ impl Consensus {
     /// Whether a message is kept from Raft because of a backlog.
     pub fn drops(&mut self, message: &raft::Message, fx: &mut Fx<'_, '_>) -> bool {
         match message {
-            // The leader takes it for lost, and sends it again later.
+            // The leader takes the append for lost, and sends it again later.
             raft::Message::Append { term, previous, entries, .. } if self.is_backlogged(fx) => {
                 let last = entries.last().map_or(previous.index, |entry| entry.index);
                 self.dropped = self.dropped.max((*term, last));
                 fx.note("append to a node that is backlogged", 1);
                 true
             }
-            // This node would lose the election without the entries that it has dropped.
+            // The leader asks this node to take over. It would lose the election without the
+            // entries that it has dropped.
             raft::Message::TimeoutNow { term } => self.dropped > (*term, self.raft.log().last().index),
             _ => false,
         }
@@ -272,9 +280,9 @@ impl Consensus {
         others.find(|member| must_read(*member, level, fx) && !fx.peers.reads(*member, level))
     }
 
-    /// A change in a form that all members read, if there is one. While a member of an older
-    /// version is left, changes of members and alarms go without their callers, and those of a move
-    /// take their older forms.
+    /// An encoded envelope in a form that all members read; `None` if there is no such form. While
+    /// a member of an older version is left, changes of members and alarms go without their
+    /// callers, and those of a move take their older forms.
     pub fn readable_form(&self, bytes: Bytes, fx: &Fx<'_, '_>) -> Option<Bytes> {
         let level = Envelope::peek_level(&bytes);
         let is_older = |member| fx.peers.reads_less(member, level);
@@ -297,8 +305,9 @@ impl Consensus {
 
 /// Whether changes of this level have to wait until a member is known to read them.
 ///
-/// A lost member never answers. It must be removable by a user who logs in for that, and its
-/// shards must be given up or replaced.
+/// A connected member always counts. One that is disconnected may be lost, and would never answer.
+/// It must still be removable, by a user who logs in for that, and its shards must be given up or
+/// replaced. So some levels do not wait for it, and some only if it was last known to be older.
 fn must_read(member: NodeId, level: Level, fx: &Fx<'_, '_>) -> bool {
     if fx.peers.is_connected(member) {
         return true;

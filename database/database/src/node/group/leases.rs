@@ -3,6 +3,10 @@
 //! Only the leader knows how much time a lease has left, so requests are sent to it. There they
 //! wait for a read index like a linearizable read: a deposed leader that does not know it yet
 //! renews nothing.
+//!
+//! The [`Lessor`] has the deadlines, and its module has the rules. A *checkpoint* is an entry that
+//! records the remaining time of leases for the next leader. A renewal after a checkpoint needs an
+//! entry too, with the time 0, and its answer waits for that.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,10 +26,11 @@ use crate::{LeaseTime, Level};
 /// The most revocations of expired leases that are proposed and not applied. A client's change
 /// waits behind them in the log.
 const REVOCATIONS_MAX: usize = 256;
-/// When most of these are applied, the leader pauses for this multiple of the time that they took.
-/// Otherwise a follower that is only a little slower would fall behind by seconds.
+/// When more than half of these are applied, the leader pauses for this multiple of the time that
+/// they took. Otherwise a follower that is only a little slower would fall behind by seconds.
 const REVOCATION_PAUSE_FACTOR: u32 = 2;
-/// That time includes the commit, so without a limit a far follower would delay expiries a lot.
+/// The longest such pause. The measured time includes the commit, so without a limit a distant
+/// follower would delay expiries a lot.
 const REVOCATION_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The times of the leases, and the requests about them.
@@ -232,7 +237,8 @@ impl Leases {
         self.arm_timer(cx, fx);
     }
 
-    /// Takes the grants, revocations and checkpoints that the replica has applied.
+    /// Takes what the replica has applied. In `leases`, a time to live is a grant and `None` a
+    /// revocation. In `checkpoints`, a time is what remains and `None` a renewal.
     pub fn apply(
         &mut self,
         cx: &Context<'_>,
@@ -262,7 +268,8 @@ impl Leases {
         self.answer_awaiting(cx, consensus, fx);
     }
 
-    /// Begins to keep the time of the leases, once this leader knows all of them.
+    /// Begins to keep the time of the leases, once this leader knows all of them, unless the other
+    /// cluster of a move ends them.
     pub fn promote(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
         if !self.lessor.leads() && self.in_move != Some(false) && consensus.leads_with_state() {
             self.lessor.promote(cx.now);
@@ -271,7 +278,8 @@ impl Leases {
         }
     }
 
-    /// Drops all deadlines. With `ends_leases`, the next applied entries set them again.
+    /// Drops all deadlines, because a move has entered a new phase. If this cluster `ends_leases`
+    /// in it, the next applied entries set them again.
     pub fn restart(
         &mut self,
         cx: &Context<'_>,
@@ -302,7 +310,8 @@ impl Leases {
 
     /// Revokes the expired leases, and records the time of those whose checkpoint is due.
     pub fn fire(&mut self, cx: &Context<'_>, consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
-        // A new phase restarts the leases, so nothing about their old times may follow it.
+        // A new phase of a move restarts the leases, so no entry about their old times may follow
+        // it in the log.
         if consensus.has_unapplied_phase() {
             let wait = fx.config.resend_after;
             self.timer = Some(cx.now + wait);
@@ -314,17 +323,20 @@ impl Leases {
         self.arm_timer(cx, fx);
     }
 
-    /// Proposes a revocation that Raft has refused again later.
+    /// Schedules another attempt at a revocation that Raft has refused.
     pub fn retry_revocation(&mut self, cx: &Context<'_>, lease: LeaseId, fx: &mut Fx<'_, '_>) {
         self.lessor.retry_revoke(&[lease], cx.now + fx.config.resend_after);
         self.arm_timer(cx, fx);
     }
 
-    /// The requests that wait for a refused renewal are repeated, and propose it again.
+    /// Notes that Raft has refused the entry of a renewal. The lease counts as having only its
+    /// checkpoint again, so the waiting requests propose the renewal anew when they are repeated.
     pub fn retry_renewal(&mut self, lease: LeaseId) {
         self.lessor.propose_checkpoint(lease);
     }
 
+    /// Sends a request to the leader, or queues it for a read index if this node keeps the
+    /// deadlines. Otherwise only the resend timer brings it further.
     fn ask_leader(
         &self,
         cx: &Context<'_>,
@@ -353,7 +365,9 @@ impl Leases {
 
         let room = REVOCATIONS_MAX.saturating_sub(self.lessor.revoking());
         let mut expired = self.lessor.expired(cx.now, room.min(fx.config.lease_ends_max));
-        // They expire later if the logged revocation is refused.
+        // The unapplied entries may already revoke a lease and grant its id again. Another
+        // revocation would end the new lease. So such a lease is put off, and expires later only if
+        // that first revocation is refused.
         let reused = self.reused.extract(&mut expired, consensus);
         self.lessor.retry_revoke(&reused, cx.now + fx.config.resend_after);
 
@@ -390,7 +404,8 @@ impl Leases {
             if let Some(Operation::LeaseGrant { id: granted, .. }) = change.operation() {
                 due.retain(|(id, _)| id != granted);
             }
-            // The renewal of an earlier lease with this id would erase the note of the proposal.
+            // An unapplied renewal may be of an earlier lease with this id. When it is applied, the
+            // lessor would forget that this checkpoint is proposed.
             if let Change::LeaseCheckpoint(leases) = change {
                 due.retain(|(id, _)| !matches!(leases[..], [(renewed, 0)] if renewed == *id));
             }
@@ -406,6 +421,8 @@ impl Leases {
         consensus.propose_internal(RaftRequest::Untracked, Change::LeaseCheckpoint(leases));
     }
 
+    /// Sets the timer for the next expiry or checkpoint. It first ends the wait for revocations, if
+    /// enough of them are applied.
     fn arm_timer(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         if let Revocations::FullSince(since) = self.revocations
             && self.lessor.revoking() < REVOCATIONS_MAX / 2
@@ -417,7 +434,8 @@ impl Leases {
         let deadline = self.lessor.next_deadline();
         let expiry = match self.revocations {
             Revocations::AllowedFrom(at) => deadline.map(|deadline| deadline.max(at)),
-            // Applied revocations end this wait. A timer stays, to show if the leader stands still.
+            // Applied revocations end this wait, not the timer. It stays armed all the same,
+            // because a late timer shows that the leader has stood still.
             Revocations::FullSince(_) => deadline.max(Some(cx.now + fx.config.resend_after)),
         };
         let next = [expiry, self.lessor.next_checkpoint()].into_iter().flatten().min();

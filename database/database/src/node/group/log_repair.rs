@@ -1,5 +1,9 @@
-//! Fetches the entries that this member's log has lost, and supplies those of others. See
-//! [`Remnant`] for the method.
+//! Fetches the entries that this member's damaged log has lost while there is no leader, and
+//! supplies those of others.
+//!
+//! The member knows the last entry that its log had, and any log with that entry has the same ones
+//! before it. So it asks all peers for them, and collects them backwards until they join its own
+//! log. See [`Remnant`] for the method.
 
 use synod_machine::{Context, NodeId};
 use synod_raft::{self as raft, Raft, wire};
@@ -28,7 +32,8 @@ impl LogRepair {
         raft.is_recovering() && raft.leader().is_none() && is_whole(remnant.last)
     }
 
-    /// Waits for an election timeout, in which a leader would make itself known.
+    /// Schedules the next attempt after an election timeout, in which a leader would make itself
+    /// known.
     pub fn arm(&self, fx: &mut Fx<'_, '_>) {
         if self.remnant.is_some() {
             let time = fx.config.raft.election_least;
@@ -55,7 +60,8 @@ impl Group {
         }
         let Some(mut remnant) = log_repair.remnant.take() else { return };
 
-        // The member's own log may have some of the missing entries.
+        // The member's own log and its intact records may have some of the missing entries. `take`
+        // returns false once they add no more.
         let missing = loop {
             let missing = remnant.missing(raft.commit());
             let own = missing.answer(raft.log(), Some(&remnant), usize::MAX);

@@ -5,8 +5,10 @@
 //!
 //! Whether a change leaves a working majority depends on which members are alive. Silence since an
 //! election says nothing about that, and an answer of a second ago may be a member's last one. So
-//! the leader holds a change back until the members have answered a round of heartbeats that began
-//! after the change arrived. It checks once more before consensus gives up a voter.
+//! the leader holds a change back, as an *inquiry*, until the members have answered a round of
+//! heartbeats that began after the change arrived. It writes what it has [`Observed`] into the
+//! change, and all replicas accept or refuse the change by that. It checks once more before
+//! consensus gives up a voter.
 //!
 //! Damaged members need a sound one for their repair. So the last sound voter is not removed.
 
@@ -107,12 +109,14 @@ impl Members {
                 continue;
             };
 
-            // In a divided keyspace, the map knows the sound replicas of each shard.
+            // This check is only for an undivided keyspace. In a divided one, the shard map knows
+            // the sound replicas of each shard.
             if let MembershipAction::Remove(id) = inquiry.action
                 && shards.status().is_none()
                 && is_last_sound_member(cx, fx.config, consensus, detector, id)
             {
-                // Replicas of all versions then refuse the removal, as one that costs the majority.
+                // With only this member in touch, replicas of all versions refuse the removal, as
+                // one that costs the majority.
                 observed.in_touch = [id].into();
             }
             self.conclude(consensus, inquiry, observed, fx);
@@ -136,7 +140,7 @@ impl Members {
         let takes_entries = |peer: &Progress| {
             is_in_touch(cx, fx.config, peer) && !matches!(peer.mode, raft::Mode::Snapshot(_))
         };
-        // Neither this node nor one that consensus has yet to add is among the peers.
+        // Neither this node nor one that consensus has yet to add is among the peers. Both count.
         let counts = |id: &&NodeId| peers.get(id).is_none_or(takes_entries);
         let has_majority = listed.voters.iter().filter(counts).count() > listed.voters.len() / 2;
         let drops_voter = !consensus.raft.configuration().voters.is_subset(&listed.voters);
@@ -175,6 +179,8 @@ impl Members {
 
     /// Proposes a change whose members have answered or were waited for long enough.
     fn conclude(&self, consensus: &mut Consensus, inquiry: Inquiry, observed: Observed, fx: &Fx<'_, '_>) {
+        // If the change is to make the cluster's first observer, an entry that raises the format
+        // level must come before it.
         let preparation = votes::preparation(consensus, self.listed.as_ref(), &inquiry.action, &observed, fx);
         let mut envelope = inquiry.envelope;
         if let Change::Membership(_, change) | Change::FurtherLearner { change, .. } = &mut envelope.change {
@@ -192,7 +198,8 @@ impl Members {
         consensus.request(request, command);
     }
 
-    /// The members that have answered; `None` while further answers may change the verdict.
+    /// What the leader has observed for a change; `None` while further answers may change the
+    /// verdict.
     fn observe(
         &self,
         cx: &Context<'_>,
@@ -231,7 +238,8 @@ impl Members {
         let is_decided = match &inquiry.action {
             MembershipAction::Add(..) => {
                 // As in etcd, a majority must be in touch even if the new member votes and is down.
-                // Replicas of all versions demand every voter, so the leader vouches for the rest.
+                // The replicas of all versions demand that every voter is in touch, so with that
+                // majority the leader lists the rest too.
                 if voters.intersection(&observed.in_touch).count() > voters.len().div_ceil(2) {
                     observed.in_touch.extend(voters);
                     true
@@ -243,7 +251,8 @@ impl Members {
                 let left: BTreeSet<NodeId> = voters.iter().copied().filter(|voter| voter != id).collect();
                 let has_majority = left.intersection(&observed.in_touch).count() > left.len() / 2;
                 let is_decided = has_majority || left.iter().all(is_known);
-                // The check of a member that is in touch demands a majority of the others.
+                // The replicas demand a majority of the others only if the removed member is in
+                // touch. So it is listed even if it is down.
                 observed.in_touch.insert(*id);
                 is_decided
             }
@@ -272,6 +281,7 @@ fn is_last_sound_member(
 /// Begins a round of heartbeats that goes to all members, and repeats it later.
 fn poll_members(consensus: &mut Consensus, fx: &mut Fx<'_, '_>) {
     consensus.raft.poll_all_members();
+    // A read index is what makes Raft begin a round. Its result is not needed.
     consensus.request(RaftRequest::Untracked, raft::Command::ReadIndex);
     fx.arm_resend_timer();
 }

@@ -1,7 +1,8 @@
 //! The consensus group at one node: Raft, and the pending requests of this node's clients.
 //!
 //! The group passes each input to the parts that it concerns, and [`raft_loop`] does the same with
-//! the outputs of Raft. Each part has its own state:
+//! the outputs of Raft. The parts only queue their commands for Raft, so most handlers end with
+//! `run_raft`. Each part has its own state:
 //! - [`consensus`]: Raft, its queues, and the positions in the log;
 //! - [`proposals`]: changes are sent to the leader until they are applied here or time out;
 //! - [`pending_reads`] and [`leases`]: reads and requests about leases wait for a read index;
@@ -88,6 +89,7 @@ impl Group {
 
     /// Starts the group, with the writes that are in the log.
     pub fn start(&mut self, cx: &Context<'_>, boot: u64, saved: Vec<raft::Write>, fx: &mut Fx<'_, '_>) {
+        // A member that has lost data has also forgotten its boot numbers (`recovery.rs`).
         let boot = if self.recovery.is_under_way() { 0 } else { boot };
         self.consensus.boot = boot;
         self.leases.started = cx.now;
@@ -96,6 +98,7 @@ impl Group {
         // may be installed first and answer clients of this boot.
         fx.work(Job::Apply { boot, entries: Vec::new() });
 
+        // In a divided keyspace other replicas may need entries that this store already has.
         if self.consensus.level() >= Level::SHARDS {
             self.consensus.raft.keep_log_behind_state();
         }
@@ -116,7 +119,8 @@ impl Group {
         self.run_raft(cx, fx);
     }
 
-    /// Notes the beginning of a step. No client could renew a lease while the leader stood still.
+    /// Notes the beginning of a step. If the node has stood still, as in a paused process, its
+    /// leases are extended, because no client could renew them meanwhile.
     pub fn begin_step(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         // A leader without followers has no heartbeats. If its lease timer is late, it may have
         // stood still since its last step.
@@ -124,6 +128,7 @@ impl Group {
         let is_late = self.leases.timer().is_some_and(|due| cx.now.since(due) >= election);
         let overdue = match self.consensus.raft.overdue(cx.now) {
             Some(overdue) => overdue,
+            // The detector caps this at the time since the last step.
             None if is_late => Duration::MAX,
             None => Duration::ZERO,
         };
@@ -163,7 +168,7 @@ impl Group {
             Message::Shards(_) if self.recovery.is_under_way() => {}
             Message::Shards(messages) => fx.work(Job::ShardMessages { from, messages }),
             Message::Repair(message) => self.receive_repair(cx, from, message, fx),
-            // The sender sends it again when it knows the leader.
+            // The message is dropped. Its sender repeats it when it knows the leader.
             Message::Forward(_) | Message::Expedite if consensus.role != Role::Leader => {
                 fx.note("forward to a node that does not lead", 1)
             }
@@ -179,6 +184,7 @@ impl Group {
             Message::Lease { boot, id, lease, renew } => {
                 leases.take_request(cx, consensus, LeaseRequest { lease, from, boot, id, renew }, fx)
             }
+            // The answer is to a request of another boot, whose id may be in use again.
             Message::LeaseAnswer { boot, .. } | Message::LeaseRefused { boot, .. }
                 if boot != consensus.boot => {}
             Message::LeaseAnswer { id, lease, time, .. } => leases.take_answer(id, lease, time, fx),
@@ -202,6 +208,7 @@ impl Group {
         let Group { consensus, shards, .. } = self;
         match done {
             Done::Applied(applied) => self.handle_applied(cx, applied, fx),
+            // This also compacts the log of an undivided keyspace.
             Done::Persisted(point) => shards.truncate(consensus, point.index),
             Done::Restored { leases, level } => {
                 consensus.raise_level(level);
@@ -221,6 +228,7 @@ impl Group {
                 self.members.votes.zones.clone_from(&status.zones);
                 self.members.votes.away.clone_from(&status.away);
                 self.detector.away.clone_from(&status.away);
+                // The first status starts the ticks.
                 if shards.take_status(consensus, *status) {
                     self.tick(cx, fx);
                 }
@@ -249,6 +257,8 @@ impl Group {
                     fx.arm(Timer::Repair, time..=time);
                 }
             }
+            // The store may have given up keys that the log still has. Without the first entry, a
+            // later member gets a snapshot instead of the whole log.
             Done::DamageEndedAlone => self.with_raft(fx, |raft, fx| raft.drop_first_entry(fx)),
             Done::RepairMessage { to, message } => send_repair(to, message, fx),
         }
@@ -260,6 +270,8 @@ impl Group {
         match timer {
             Timer::Raft(timer) => return self.step_raft(cx, Input::Fire(timer), fx),
             Timer::ShardTick => return self.tick(cx, fx),
+            // The repair goes on with a message from this node to its own replica, which names the
+            // committed members.
             Timer::Repair => {
                 let raft = &self.consensus.raft;
                 let members = Repair::Members(raft.log().configuration_at(raft.commit()).clone());
@@ -277,7 +289,8 @@ impl Group {
     pub fn link(&mut self, cx: &Context<'_>, peer: NodeId, up: bool, fx: &mut Fx<'_, '_>) {
         self.step_raft(cx, Input::Link { peer, up }, fx);
         if up && self.consensus.leader == Some(peer) {
-            // Large changes would be waited for long, although they went down with the old link.
+            // The copies that were sent may have gone down with the old link. They are sent again
+            // at once, because the usual wait is long for large changes.
             self.proposals.pending.forget_sent();
             self.send_proposals(cx, None, fx);
         }
@@ -327,7 +340,8 @@ impl Group {
 
     /// Takes a client's change, or refuses it at once.
     fn propose(&mut self, cx: &Context<'_>, id: RequestId, change: Change, fx: &mut Fx<'_, '_>) {
-        // A change that has an older form needs only the level of that.
+        // A change that has an older form needs only the format level of that form
+        // (`Consensus::readable_form`).
         let level = match &change {
             Change::Move(change) if change.older_form().is_some() => Level::MOVE,
             Change::Membership(..) => Level::MEMBERS,
@@ -348,6 +362,8 @@ impl Group {
         {
             return fx.reply(id, Reply::ShardError(error));
         }
+        // In a divided keyspace, a change is held while the replicas of its shards are too far
+        // behind.
         let waits =
             change.operation().is_some_and(|operation| self.shards.must_wait(operation, self.next_entry()));
         if waits && self.proposals.is_waiting_full(fx.config) {
@@ -361,17 +377,20 @@ impl Group {
         }
     }
 
-    /// The entry that the next change of this node would be, if no other node made any.
+    /// The index that the next change of this node would get, if no other node made any.
     fn next_entry(&self) -> Index {
         let pending = &self.proposals.pending;
         let under_way = pending.len() - pending.held().count;
         Index(self.consensus.applied().0 + under_way as u64)
     }
 
-    /// Sends the changes whose replicas have caught up.
+    /// Sends the held changes whose replicas have caught up, and refuses those whose shards have
+    /// lost too many replicas meanwhile.
     fn release_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let shards = &self.shards;
         let first = self.next_entry();
+        // Each released change takes one entry, which brings the next one closer to the limits of
+        // its shards.
         let mut entry = first;
         let mut refused = Vec::new();
         self.proposals.pending.release(|sequence, envelope| {
@@ -399,7 +418,8 @@ impl Group {
         self.proposals.send(cx, &mut self.consensus, &mut self.members, resend_after, fx);
     }
 
-    /// Sends the changes for which the window now has room.
+    /// Sends the changes for which there is room again in the window of bytes that may be under
+    /// way.
     fn advance_window(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         if self.proposals.pending.has_held_back() {
             self.send_proposals(cx, None, fx);
@@ -409,7 +429,7 @@ impl Group {
     fn handle_applied(&mut self, cx: &Context<'_>, applied: Applied, fx: &mut Fx<'_, '_>) {
         self.consensus.set_applied(applied.index);
         for sequence in applied.sequences {
-            // A snapshot may have brought it.
+            // Committed entries were checked already, but a snapshot may have brought this change.
             self.check_own_change(self.consensus.boot, sequence);
             self.proposals.pending.remove(sequence);
         }
@@ -422,6 +442,7 @@ impl Group {
         self.leases.answer_awaiting(cx, &mut self.consensus, fx);
     }
 
+    /// Ends the member if a change with its id and these numbers is of another life.
     fn check_own_change(&mut self, boot: u64, sequence: u64) {
         self.recovery.check_own_change(self.consensus.boot, boot, self.proposals.has_made(sequence));
     }
@@ -441,7 +462,8 @@ impl Group {
         }
     }
 
-    /// Gives the replica of a divided keyspace the time.
+    /// Does the periodic work of a divided keyspace. The replica has no timers, so it gets a tick
+    /// too.
     fn tick(&mut self, cx: &Context<'_>, fx: &mut Fx<'_, '_>) {
         let Group { consensus, shards, .. } = self;
         let Some(&ShardStatus { tick, .. }) = shards.status() else { return };
@@ -521,8 +543,8 @@ impl Group {
     }
 }
 
-/// Sends a message of the replica. A request that the peer cannot get or read is answered at once
-/// in its place.
+/// Sends a message of the replica. If the peer cannot get or read a request, the replica gets a
+/// negative answer at once, as if from that peer.
 fn send_repair(to: NodeId, message: RepairMessage, fx: &mut Fx<'_, '_>) {
     let is_deliverable = fx.peers.is_connected(to) && fx.peers.reads(to, message.level());
     if !is_deliverable && let Some(bounced) = message.bounce() {

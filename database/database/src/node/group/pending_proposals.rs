@@ -1,7 +1,8 @@
 //! The proposals of this node's clients that its replica has not applied yet.
 //!
-//! Only the oldest are sent: those that begin within a *window* of bytes. The others are held back.
-//! So are those that wait for the replicas of their shards, which take no room in the window.
+//! Only the oldest are sent: those that begin within a *window* of bytes. The others are *held
+//! back* until there is room. A proposal can also be *held*, in a divided keyspace, while the
+//! replicas of its shards are too far behind. It is then not sent, and takes no room in the window.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +17,7 @@ pub struct PendingProposals {
     pending: BTreeMap<u64, Pending>,
     /// The bytes of all envelopes.
     bytes: usize,
+    /// Whether proposals were left beyond the window when the last ones were sent.
     has_held_back: bool,
     held: Held,
 }
@@ -47,7 +49,7 @@ struct Pending {
     sent: Option<Sent>,
     /// A copy was sent to another node or is in the log, so the change may take effect at any time.
     may_take_effect: bool,
-    /// It waits for the replicas of its shards.
+    /// Whether it waits for the replicas of its shards.
     is_held: bool,
 }
 
@@ -124,8 +126,10 @@ impl PendingProposals {
         true
     }
 
-    /// Returns the proposals of the window to send to the leader now, in order: those that this
-    /// leader was not sent in this term, and those that were sent longer than `resend_after` ago.
+    /// Returns the proposals of the window to send to the leader `to` now, in order and with their
+    /// sequence numbers, and records them as sent. They are those that this leader was not sent in
+    /// this term, and those that were sent longer than `resend_after` ago. With `None`, age is no
+    /// reason.
     pub fn due(
         &mut self,
         to: NodeId,
@@ -166,7 +170,8 @@ impl PendingProposals {
         self.ends().map(|(.., end)| end).find(|end| *end >= window_bytes).unwrap_or(self.bytes)
     }
 
-    /// Removes the proposals beyond the window that never left, and have been pending for `limit`.
+    /// Removes the proposals that have been pending for `limit` and were never sent, if they are
+    /// held or beyond the window. Returns their sequence numbers.
     pub fn shed(&mut self, window_bytes: usize, now: Mono, limit: Duration) -> Vec<u64> {
         let old = self.ends().take_while(|(_, pending, _)| now.since(pending.since) >= limit);
         let held_back = old.filter(|(_, pending, end)| {
@@ -181,7 +186,8 @@ impl PendingProposals {
         shed
     }
 
-    /// The proposals in order, each with the bytes up to its end.
+    /// The proposals in order, each with its sequence number and the total bytes up to its end.
+    /// Held ones count too.
     fn ends(&self) -> impl Iterator<Item = (u64, &Pending, usize)> {
         self.pending.iter().scan(0, |end, (sequence, pending)| {
             *end += pending.envelope.len();
@@ -218,7 +224,8 @@ impl PendingProposals {
         }
     }
 
-    /// Removes the proposals that have been pending for `limit`.
+    /// Removes the proposals that have been pending for `limit`, and returns their sequence
+    /// numbers.
     pub fn expire(&mut self, now: Mono, limit: Duration) -> Vec<u64> {
         let late = self.pending.iter().take_while(|(_, pending)| now.since(pending.since) >= limit);
         let late: Vec<u64> = late.map(|(sequence, _)| *sequence).collect();

@@ -68,8 +68,8 @@ impl PendingReads {
         self.gathered.push(Waiting { since: now, read });
     }
 
-    /// Begins a round for all reads that wait for one. Returns false if there are none, or if a
-    /// round is in progress.
+    /// Begins a round for all reads that wait for one. `round` is the id of its request to Raft.
+    /// Returns false if there are no such reads, or if a round is in progress.
     pub fn begin(&mut self, round: RequestId) -> bool {
         if self.gathered.is_empty() || self.round.is_some() {
             return false;

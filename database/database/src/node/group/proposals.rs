@@ -4,6 +4,9 @@
 //! A proposal is sent to each leader once a term, and again whenever it is not applied in time. The
 //! session table lets only the first copy take effect. A leader does not propose again what is in
 //! its own log in its own term. So sending again costs messages, but no space in the log.
+//!
+//! A node sends only the oldest proposals, up to a *window* of bytes (`pending_proposals.rs`). This
+//! file also has the leader's side, which checks what other nodes forward.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,9 +27,9 @@ use crate::node::effects::Fx;
 use crate::node::{GroupConfig, Message, Refusal, Reply};
 use crate::session::INTERNAL;
 
-/// No node starts more often.
+/// No node starts more often, so a forwarded change with a higher boot number is invalid.
 const BOOTS_MAX: u64 = 1 << 32;
-/// No node gets more requests in one boot.
+/// The ids of commands stay below this, so a higher sequence number is invalid too.
 const SEQUENCES_MAX: u64 = 1 << 62;
 
 /// The changes of this node's clients, and those that peers have forwarded to it.
@@ -62,8 +65,8 @@ impl Proposals {
         self.pending.len() >= config.proposals_max || self.pending.bytes() >= config.pending_bytes_max()
     }
 
-    /// Whether further changes that would wait for their replicas are refused. Those of other shards
-    /// keep half of the room.
+    /// Whether further changes that would wait for slow replicas are refused. They may take only
+    /// half of the room, so that changes of other shards still get through.
     pub fn is_waiting_full(&self, config: &GroupConfig) -> bool {
         let held = self.pending.held();
         held.count >= config.proposals_max.div_ceil(2) || held.bytes >= config.pending_bytes_max() / 2
@@ -87,7 +90,8 @@ impl Proposals {
         }
     }
 
-    /// Replaces a pending operation by one with a decision, which makes it larger.
+    /// Replaces a pending transaction over several shards by one with its
+    /// [decision](crate::decided). That makes it larger, and perhaps too large for an entry.
     pub fn add_decision(
         &mut self,
         sequence: u64,
@@ -102,7 +106,8 @@ impl Proposals {
 
         let mut envelope = encode(decided.clone());
         if !fits_entry(fx.config, &envelope) {
-            // A decision that rests on more keys is outdated more often, but never wrong.
+            // One range of all keys is shorter than their list. A decision that rests on more keys
+            // is outdated more often, but never wrong.
             decided.keys = vec![KeyRange::all()];
             envelope = encode(decided);
         }
@@ -144,6 +149,8 @@ impl Proposals {
                 return false;
             };
             *envelope = readable;
+            // A change of the members first waits for a round of heartbeats, and `members` then
+            // proposes it.
             let is_held_back = leads && members.inquire(cx, consensus, envelope, fx);
             !is_held_back
         });
@@ -221,6 +228,7 @@ impl Proposals {
                 continue;
             };
 
+            // Only a planted bug forwards such a change, which has no identity to check for copies.
             if envelope.origin == INTERNAL {
                 taken.push(bytes);
                 continue;
@@ -250,7 +258,8 @@ impl Proposals {
     pub fn drop_forwarded(&mut self, consensus: &Consensus, names: Vec<ChangeName>) {
         for name @ (origin, boot, sequence) in names {
             self.forwarded.remove(&name);
-            // It has waited for a reservation, and no other node would send it again.
+            // This node's own proposal is among these if it has waited for a reservation. No other
+            // node would send it again.
             if (origin, boot) == (consensus.me, consensus.boot) {
                 self.pending.refused(sequence, false);
             }
@@ -278,13 +287,14 @@ fn forward(leader: NodeId, envelopes: impl Iterator<Item = Bytes>, fx: &mut Fx<'
     fx.send(leader, Message::Forward(batch));
 }
 
-/// Whether Raft takes an envelope. It would refuse the whole batch of one that is too large.
+/// Whether Raft takes an envelope. It would refuse a whole batch for one envelope that is too
+/// large.
 fn fits_entry(config: &GroupConfig, envelope: &Bytes) -> bool {
     envelope.len() <= config.raft.command_bytes_max
 }
 
-/// Whether a peer can have made this change. All replicas apply what is in the log, and the
-/// session table keeps its numbers forever.
+/// Whether the peer `from` can have made this change. The leader must check that, because all
+/// replicas apply what is in the log, and the session table keeps its numbers forever.
 fn can_be_from(config: &GroupConfig, from: NodeId, envelope: &Envelope) -> bool {
     let Envelope { origin, boot, sequence, floor, change } = envelope;
     let is_internal = *origin == INTERNAL && config.flaws.lessor_outlives_leadership;

@@ -38,6 +38,7 @@ impl Group {
             }
 
             let Group { consensus, shards, .. } = self;
+            // Changes of the members are judged only when no queued input can still change the log.
             if consensus.inputs.is_empty() {
                 self.members.resume(cx, consensus, shards, &self.detector, fx);
             }
@@ -55,8 +56,9 @@ impl Group {
         }
     }
 
-    /// Takes the proposals that have to wait out of a batch. Returns whether Raft gets the rest.
-    /// Otherwise the request `id` is over.
+    /// Takes the proposals that have to wait for a reservation out of a batch, or refuses all of it
+    /// if the node is backlogged. Returns whether Raft gets the rest. Otherwise the request `id` is
+    /// over.
     fn admit_batch(
         &mut self,
         cx: &Context<'_>,
@@ -103,7 +105,8 @@ impl Group {
                 detector.is_due(cx.now)
             }
             Input::Fire(raft::Timer::Election) => lacks_leader || detector.is_due(cx.now),
-            // The vote that has become durable may be the first slow write.
+            // During an election, the vote that has just become durable may be the first write to
+            // show that the disk is slow.
             Input::Durable(_) => lacks_leader,
             _ => false,
         };
@@ -133,7 +136,8 @@ impl Group {
             }
             raft::Event::Restored(point) => {
                 consensus.skip_to(point.index);
-                // A snapshot of a divided keyspace brings the replica further.
+                // In a divided keyspace a snapshot brings the replica further than the entry that
+                // it names to Raft (`shards.rs`).
                 let is_divided = consensus.level() >= Level::SHARDS;
                 let applied = if is_divided { consensus.applied().max(point.index) } else { point.index };
                 consensus.set_applied(applied);
@@ -157,6 +161,8 @@ impl Group {
         }
     }
 
+    /// Follows a change of Raft's role, term or leader, and decides which leader clients are told
+    /// of.
     fn handle_role(
         &mut self,
         cx: &Context<'_>,
@@ -178,7 +184,7 @@ impl Group {
         if leader.is_none() && is_suspected {
             leader = consensus.leader;
         }
-        // To its clients, a member that recovers has no other leader.
+        // A member that recovers tells its clients of no leader, unless it leads itself.
         if self.recovery.is_under_way() && leader != Some(consensus.me) {
             leader = None;
         }
@@ -196,7 +202,8 @@ impl Group {
         }
         fx.emit(Event::Role { role, term, leader });
 
-        // It may be the same leader: Raft has refused reads while it suspected that one.
+        // Waiting requests are repeated even if the leader is the same, because Raft has refused
+        // reads while it suspected that leader.
         if raft_leader.is_some() && leader.is_some() {
             self.send_proposals(cx, None, fx);
             self.consensus.request_read_index(fx);

@@ -2,8 +2,9 @@
 //!
 //! Such a member has also forgotten its boot numbers, which name its changes, its requests about
 //! leases and its calls to other replicas. So it has the boot number 0 and sends none of these. To
-//! its clients it has no leader. When Raft has recovered and the replica has applied the barrier,
-//! the session table has the member's last boot, and the node continues with a later one.
+//! its clients it has no leader. Raft's recovery ends with a barrier, an empty entry that the
+//! leader appends for it. When the replica has applied that, the session table has the member's
+//! last boot, and the node continues with a later one.
 
 use synod_raft::{Contradiction, Raft};
 
@@ -26,7 +27,7 @@ enum Stage {
     CatchingUp,
     /// The replica has been asked for the last boot.
     Asked,
-    /// It has answered with this number.
+    /// The replica has answered with this boot number.
     Answered(u64),
 }
 
@@ -65,7 +66,9 @@ impl Recovery {
     }
 
     /// Ends the member if the log has a change in its name that this life did not propose. Its
-    /// result would be mistaken for the answer to a client that is waiting now.
+    /// result would be mistaken for the answer to a client that is waiting now. `boot` is the
+    /// change's boot number, and `has_known_sequence` says that this life has used its sequence
+    /// number.
     pub fn check_own_change(&mut self, own_boot: u64, boot: u64, has_known_sequence: bool) {
         let is_of_other_life = boot > own_boot || (boot == own_boot && !has_known_sequence);
         if is_of_other_life && !self.is_under_way() {
@@ -91,7 +94,8 @@ impl Recovery {
         self.stage = Stage::Answered(boot);
     }
 
-    /// The last boot of this member that has changed something, if that is all that recovery needs.
+    /// The last boot of this member that has changed something, once the replica has told it. The
+    /// node then ends the recovery. `None` in all other stages.
     pub fn last_boot(&self) -> Option<u64> {
         if let Stage::Answered(boot) = self.stage { Some(boot) } else { None }
     }

@@ -1,5 +1,10 @@
 //! The leader's check of decisions ([`decided`](crate::decided)).
 //!
+//! A transaction over several shards first enters the log *bare*, without an effect. Its origin
+//! then reads its conditions, and proposes it again with a *decision*. The leader marks that
+//! decision as *outdated* if an entry since those reads may have changed them, and the origin tries
+//! again.
+//!
 //! A decision about a key that changes all the time would be outdated at every attempt. So the
 //! leader *reserves* the keys when it appends an operation that needs a decision, or an outdated
 //! one: proposals that conflict with it wait until the next attempt has arrived, for at most
@@ -10,8 +15,9 @@
 //! Two rules keep a crowd of such transactions from blocking their keys for good:
 //! - A decision that comes after the end of its reservation does not wait again. Otherwise, if all
 //!   decisions are slow, each would wait for the next transaction, and be outdated by it.
-//! - A transaction that has waited for half its time reserves nothing. Its origin may have given it
-//!   up or crashed, and each such reservation would make further transactions time out.
+//! - A transaction that has waited for half the time limit of a request reserves nothing. Its
+//!   origin may have given it up or crashed, and each such reservation would make further
+//!   transactions time out.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -39,25 +45,28 @@ const RESERVATIONS_MAX: usize = 64;
 /// The most forwarded proposals that wait for reservations. Further ones are dropped, and their
 /// origins send them again. If they passed, they could outdate each other's decisions without end.
 const DEFERRED_MAX: usize = 1_024;
-/// The wait of a proposal is remembered for this multiple of its time, which outlasts any queue.
+/// The start of a proposal's wait is remembered for this multiple of the time limit of a request,
+/// which outlasts any queue.
 const REMEMBERED_REQUEST_TIMES: u32 = 3;
-/// A decision that is older by more entries is outdated. This bounds the time of a check.
+/// A decision counts as outdated if more entries have followed its reads. This bounds the time of a
+/// check.
 const CHECKED_ENTRIES_MAX: u64 = 8_192;
 
 /// The reservations of a leader, and the proposals that wait for them.
 #[derive(Default)]
 pub(super) struct Reservations {
-    /// The oldest first.
+    /// The reservations in force, the oldest first.
     held: Vec<Reservation>,
     /// The last reservations whose time ran out, the oldest first.
     expired: VecDeque<Expired>,
-    /// The proposals that wait, in order. There are none without a reservation.
+    /// The envelopes of the proposals that wait, in order. There are none without a reservation.
     deferred: Vec<Bytes>,
-    /// The place in `deferred` of each of the leader's own proposals.
+    /// The place in `deferred` of each of the leader's own proposals, by sequence number.
     own: BTreeMap<u64, usize>,
-    /// The bytes of the other ones.
+    /// The bytes of the other proposals in `deferred`.
     forwarded_bytes: usize,
-    /// When the recent proposals other than puts have first had to wait.
+    /// When each recent proposal first had to wait. Plain puts are left out, since they never
+    /// reserve keys.
     waiting_since: BTreeMap<ChangeName, Mono>,
 }
 
@@ -89,6 +98,8 @@ impl Reservations {
         fx: &mut Fx<'_, '_>,
     ) -> Vec<ChangeName> {
         let mut dropped = Vec::new();
+        // Without a reservation, a batch is decoded only if it may have a decision, whose format
+        // level is `SHARDS`, or a transaction that needs one.
         let matters = |bytes: &Bytes| {
             Envelope::peek_level(bytes) == Level::SHARDS || (status.is_some() && !Envelope::is_put(bytes))
         };
@@ -96,6 +107,8 @@ impl Reservations {
         if !needs_check || consensus.raft.role() != Role::Leader {
             return dropped;
         }
+        // The proposals of this batch that go into the log, where they will precede the present
+        // one.
         let mut taken: Vec<Envelope> = Vec::new();
         for mut bytes in std::mem::take(batch) {
             let mut envelope = Envelope::decode(bytes.clone()).expect("a proposal is an envelope");
@@ -122,7 +135,8 @@ impl Reservations {
                     self.release(consensus, name);
                 } else {
                     fx.note("decision outdated", 1);
-                    // Its origin has just been at work on it, so it counts until its time is over.
+                    // An outdated decision shows that its origin is still at work. So it may
+                    // reserve until the whole time limit is over, not only half of it.
                     if waited < fx.config.request_time {
                         self.reserve(Reservation {
                             name,
@@ -168,7 +182,8 @@ impl Reservations {
         forwarded < DEFERRED_MAX && self.forwarded_bytes < config.window_bytes(true)
     }
 
-    /// For how long the keys of an outdated decision are reserved: twice as long as it has taken.
+    /// For how long the keys of an outdated decision are reserved: twice as long as its last
+    /// attempt has taken, within bounds.
     fn time_for_next_attempt(&self, now: Mono, name: ChangeName, config: &GroupConfig) -> Duration {
         let took = self.reserved_at(name).map_or(Duration::ZERO, |since| now.since(since));
         (took * 2).min(config.request_time / 2).max(RESERVED_FOR)
@@ -182,6 +197,8 @@ impl Reservations {
         self.expired.iter().rfind(|expired| expired.name == name).map(|expired| expired.since)
     }
 
+    /// Whether a proposal conflicts with a reservation. If it has one itself, only older ones
+    /// count.
     fn must_wait(&self, envelope: &Envelope) -> bool {
         let name = envelope.name();
         let is_late_decision = matches!(envelope.change, Change::Decided(..))
@@ -198,8 +215,8 @@ impl Reservations {
         older.any(|reservation| envelope.change.conflicts_with(&reservation.caller, &reservation.decided))
     }
 
-    /// Keeps the newest copy of a proposal, unless it has timed out. So the bound on pending
-    /// proposals covers these too.
+    /// Lets one of the leader's own proposals wait. It keeps only the newest copy, and none if the
+    /// proposal has timed out. So the bound on pending proposals covers these too.
     fn defer_own(&mut self, pending: &mut PendingProposals, sequence: u64, bytes: Bytes) {
         // It takes effect later, even if Raft refuses the rest of this batch.
         pending.mark_sent([sequence]);
@@ -253,7 +270,8 @@ fn reservation_for(
         return None;
     }
 
-    // The rank of the shard that follows the one with a key.
+    // `starts` has the first key of each shard, so this is the rank of the shard after the one that
+    // has the key.
     let next_rank = |key: &Bytes| status.starts.partition_point(|start| start <= key);
     let mut first = None;
     let has_keys_of_one_shard = operation.all_keys(&mut |key| {
@@ -268,6 +286,8 @@ fn reservation_for(
         return None;
     }
 
+    // The quick test above fails for any range. So the lowest and the highest key decide whether
+    // the transaction really reaches beyond one shard.
     let steps = operation.steps(None);
     let named: SpanSet = steps.iter().map(Step::span).chain(keys.iter().map(KeyRange::span)).collect();
     let lowest = named.spans().first()?;
@@ -283,7 +303,8 @@ fn reservation_for(
     })
 }
 
-/// Whether no entry since the reads of a decision conflicts with it, nor one of `earlier`.
+/// Whether no entry since the reads of a decision conflicts with it, and none of the `earlier`
+/// proposals of its batch.
 fn is_current(
     raft: &Raft,
     status: Option<&ShardStatus>,

@@ -1,7 +1,8 @@
 //! Finds the leases that the log already replaces by others with the same ids.
 //!
-//! The leader knows only the leases that it has applied. If it revoked such a lease at its expiry,
-//! that entry would end the successor.
+//! The leader keeps deadlines only for the leases that it has applied. Its unapplied entries may
+//! already revoke such a lease and grant its id again. If it then revoked the lease at its expiry,
+//! that entry would end the new lease.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use super::consensus::Consensus;
 /// What a leader has found in its unapplied entries. It reads each one at most once in its term.
 #[derive(Default)]
 pub(super) struct ReusedLeases {
+    /// The last entry that was examined.
     last_read: Index,
     /// The ids that have unapplied revocations.
     revoked: BTreeMap<LeaseId, Revoked>,

@@ -1,8 +1,10 @@
 //! The node's part in a divided keyspace. It decides by the last status of its replica.
 //!
 //! # Truncation
-//! No member's log begins after the map's truncation point. Some replica may still need the later
-//! entries, and no snapshot can stand in for them. So any member that may come to lead keeps them:
+//! The shard map has a *truncation point*, and no member's log begins after it. Some replica may
+//! still need the later entries. No snapshot can stand in for them, because it has only the *shared
+//! state*, which all members have, and not the keys of the shards. So any member that may come to
+//! lead keeps them:
 //! - A member compacts its log only up to that point.
 //! - A snapshot has the shared state as of the sender's present, but tells Raft that it ends at the
 //!   base of the sender's log. The receiver then gets the entries that follow, and its replica
@@ -12,8 +14,9 @@
 //!
 //! # Removals
 //! Every shard keeps a running replica when a member is removed. All members judge a removal by the
-//! map ([`ShardMap::check_removal`]), and so agree. But the map hears of a lost replica only
-//! seconds later. So the leader holds a removal back until the map is right about it: either
+//! map ([`ShardMap::check_removal`]), and so agree. The map lists the *complete* replicas of each
+//! shard, which have all changes on disk that have left the log. But it hears of a lost replica
+//! only seconds later. So the leader holds a removal back until the map is right about it: either
 //! another complete replica of each shard has answered since the request came, or the silent ones
 //! have left [`Shard::complete`], and the map refuses the removal.
 //!
@@ -34,7 +37,8 @@ use crate::shard_map::messages::{ShardMessage, ShardMessages};
 use crate::shard_map::{Holders, ShardChange, ShardError};
 use crate::{Level, MembershipAction, Observed};
 
-/// The log is large from its bound divided by this. The rest of it is the time for the copies.
+/// The log counts as large from its bound divided by this. The room that remains gives new replicas
+/// time to copy their shards.
 const LARGE_LOG_DIVISOR: u64 = 4;
 /// A replica that is busy with one job for longer counts as absent: its disk may hang.
 const BUSY_FOR_MAX: Duration = Duration::from_secs(30);
@@ -42,7 +46,8 @@ const BUSY_FOR_MAX: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(in crate::node) struct Shards {
     status: Option<ShardStatus>,
-    /// The lowest of its limits.
+    /// The lowest of the status's `limits`. Before this entry, no change has to wait for its
+    /// replicas.
     limit_min: Index,
     /// The time since this member last sent its peers a message about shards.
     pub silent_for: Duration,
@@ -81,7 +86,8 @@ impl Shards {
         Ok(())
     }
 
-    /// Whether an operation would be too far ahead of the replicas of its shards, at this entry.
+    /// Whether an operation would be too far ahead of the replicas of its shards, if it became this
+    /// entry. Each shard has a limit, the entry from which on its changes wait.
     pub fn must_wait(&self, operation: &Operation, entry: Index) -> bool {
         let Some(ShardStatus { starts, limits, .. }) = self.status() else { return false };
         if entry < self.limit_min {
@@ -89,6 +95,7 @@ impl Shards {
         }
         operation.steps(None).iter().filter(|step| step.writes()).any(|step| {
             let span = step.span();
+            // `starts` has the first key of each shard. This is the shard in which the span begins.
             let first = starts.partition_point(|start| *start <= span.start).saturating_sub(1);
             let shards = starts.iter().zip(limits).skip(first);
             shards
@@ -125,13 +132,16 @@ impl Shards {
     }
 
     /// Compacts the log up to an entry that is durable in the store, as far as the shards allow.
+    /// This serves an undivided keyspace too.
     pub fn truncate(&self, consensus: &mut Consensus, persisted: Index) {
         let most = self.status().map_or(persisted, |status| status.truncation.min(consensus.raft.commit()));
+        // Raft reads only the index of the point.
         let point = SnapshotMeta { index: persisted.min(most), ..SnapshotMeta::default() };
         consensus.request(RaftRequest::Untracked, raft::Command::Compact(point));
     }
 
-    /// Moves the end of a snapshot of the shared state back to the base of the log.
+    /// Makes a chunk of a snapshot that the replica has read name the base of the log as its end.
+    /// See "Truncation" above.
     pub fn backdate(&self, raft: &Raft, done: &mut raft::Done) {
         let raft::Done::Read { peer, point, .. } = done else { return };
         let Some(status) = &self.status else { return };
@@ -142,12 +152,15 @@ impl Shards {
             _ => None,
         };
         let end = begun.unwrap_or_else(|| raft.log().base_meta());
+        // A snapshot from before the division has all keys, and keeps its own end. Nor is an end
+        // ever moved forward.
         if point.index >= status.divided.max(end.index) {
             *point = end;
         }
     }
 
-    /// Whether the map can judge a change of the members that enters the log now.
+    /// Whether the map can judge a change of the members that enters the log now. See "Removals"
+    /// above.
     pub fn is_map_ready_for(
         &self,
         consensus: &Consensus,
@@ -166,8 +179,8 @@ impl Shards {
     }
 }
 
-/// Whether the leader may propose what its replica says is left of the announced absences. That
-/// must not overwrite an operator's change which the replica has yet to apply.
+/// Whether the leader may propose the remaining times of the announced absences, as its replica has
+/// computed them. That must not overwrite an operator's change which the replica has yet to apply.
 pub(super) fn may_count_down(consensus: &Consensus, fx: &Fx<'_, '_>) -> bool {
     let is_intent = |change| matches!(change, Change::Shards(_, ShardChange::Intend(_)));
     consensus.may_write(Level::INTENTS, fx)

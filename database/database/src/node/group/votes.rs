@@ -1,6 +1,6 @@
-//! The leader's care for the [votes](crate::membership::votes): it gives those of silent members, and free
-//! ones, to observers. In a divided keyspace, whose members report their zones, it also spreads the
-//! votes over these, and moves those of members that are announced as away.
+//! The leader's care for the [votes](crate::membership::votes). It gives observers the votes of
+//! silent members, and free ones. In a divided keyspace, whose members report their zones, it also
+//! spreads the votes over the zones, and moves the votes of members that are announced as away.
 //!
 //! A new leader counts silence from its election, because it cannot know whom the last one heard.
 //! So it may replace a voter late, but never early. One vote moves at a time, and each move names
@@ -85,6 +85,8 @@ impl Votes {
         consensus.propose_internal(RaftRequest::Untracked, Change::Votes(Caller::Member, change));
     }
 
+    /// The move of a vote that is due, if any. `listed` is the configuration that the list of
+    /// members asks for.
     fn due_move(
         &self,
         cx: &Context<'_>,
@@ -96,12 +98,14 @@ impl Votes {
         let version = self.version;
         let configured = consensus.raft.configuration();
         let silence = |peer: &Progress| cx.now.since(peer.heard);
+        // The leader is not among its peers, so it never takes its own vote.
         let mut voters = listed.voters.iter().filter_map(|id| Some((*id, peers.get(id)?)));
         let election = config.raft.election_most;
 
         if listed != configured {
-            // Consensus gives no vote to a member that lags. So one that has failed right after it
-            // was chosen would hold up all further changes of the members.
+            // Consensus has not reached the list yet, and gives no vote to a member that lags. So a
+            // member that has failed right after it was chosen would hold up all further changes of
+            // the members. Its vote moves on, or becomes free.
             let (failed, _) =
                 voters.find(|(id, peer)| configured.learners.contains(id) && silence(peer) >= election)?;
             return Some(VoteChange::Move {
@@ -157,9 +161,10 @@ impl Votes {
         listed.voters.iter().filter(is_in_zone).count()
     }
 
-    /// Of the observers that are in touch and have nearly all of the log, one that is not away,
-    /// then one in the zone with the fewest votes, and then the furthest. A voter without the log
-    /// would be needed for majorities that it cannot help to form.
+    /// The observer that should get a vote. It must be in touch and have nearly all of the log,
+    /// because a voter without the log would be needed for majorities that it cannot help to form.
+    /// Of those, one that is not away comes first, then one in the zone with the fewest votes, and
+    /// then the one with the most entries.
     fn best_observer(
         &self,
         cx: &Context<'_>,
@@ -188,8 +193,9 @@ impl Votes {
     }
 }
 
-/// The entry that has to come before a change of the members, so that it can make an observer.
-/// A cluster of up to five members never gets it, and can still return to older programs.
+/// The entry that has to come before a change of the members, so that the change can make an
+/// observer. It raises the format level. A cluster of up to five members never gets it, and can
+/// still return to older programs.
 pub(super) fn preparation(
     consensus: &Consensus,
     listed: Option<&Configuration>,
