@@ -1,4 +1,9 @@
 //! The changes in the log, and the envelope that lets each take effect exactly once.
+//!
+//! An entry of the log that has a command holds one encoded [`Envelope`]: a header of a fixed size,
+//! and then the [`Change`]. The header begins with the [format level](crate::level) that is needed
+//! to read the rest. The *caller* of a change is the user, or the member, whose permissions are
+//! checked when it is applied.
 
 use bytes::{Buf, BufMut, Bytes};
 use synod_machine::NodeId;
@@ -17,7 +22,8 @@ use crate::{Attributes, Level, MemberChange, MembershipChange, VoteChange};
 
 pub use crate::membership::attributes::CLIENT_URLS_MAX;
 
-/// The header has the level, the kind and four numbers. It is the same at every level.
+/// The header has a byte for the level, a byte for the kind, and four numbers: origin, boot,
+/// sequence and floor. It is the same at every level.
 const HEADER_BYTES: usize = NUMBERS_OFFSET + 4 * size_of::<u64>();
 /// The places in the header of the kind and of the first number.
 const KIND_OFFSET: usize = 1;
@@ -27,7 +33,7 @@ const NUMBERS_OFFSET: usize = 2;
 mod kind {
     pub const STORE: u8 = 0;
     pub const PUBLISH: u8 = 1;
-    /// This one and the next are the forms without a caller.
+    /// `CLUSTER` and `MEMBERSHIP` are the forms of these changes that have no caller.
     pub const CLUSTER: u8 = 2;
     pub const MEMBERSHIP: u8 = 4;
     pub const LEASE_CHECKPOINT: u8 = 5;
@@ -80,12 +86,13 @@ pub type ChangeName = (NodeId, u64, u64);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Change {
-    /// A change of keys or leases. While authentication is enabled, it is [`Caller::Nobody`]'s.
+    /// A change of keys or leases without a caller. While authentication is enabled, it is checked
+    /// as a change by [`Caller::Nobody`].
     Store(Operation),
     /// A change of keys or leases by a caller who needs permission.
     Guarded(Caller, Operation),
     /// A change of keys in several shards, whose conditions have been evaluated. A node makes it
-    /// from one of the two above.
+    /// from a `Store` or a `Guarded`. See [`decided`](crate::decided).
     Decided(Caller, Box<Decided>),
     /// Records for the next leader how many seconds remain of these leases; 0 after a renewal,
     /// which means the full time. See [`lessor`](crate::lessor).
@@ -96,8 +103,8 @@ pub enum Change {
     Publish(Attributes),
     /// A change of the members.
     Membership(Option<Caller>, MembershipChange),
-    /// The addition of a learner, with a limit in the place of `LEARNERS_MAX`. The limit is in
-    /// the log because members may be configured differently, and must all decide alike.
+    /// The addition of a learner, with its own limit instead of `LEARNERS_MAX`. The limit is in the
+    /// log because members may be configured differently, and must all decide alike.
     FurtherLearner {
         /// The caller, who needs the role root.
         caller: Caller,
@@ -114,11 +121,12 @@ pub enum Change {
     Shards(Caller, ShardChange),
     /// A member's part in a [`ShardComparison`](crate::shard_map::ShardComparison).
     Compared {
-        /// [`Caller::Member`].
+        /// Always [`Caller::Member`].
         caller: Caller,
         /// The entry that requested the comparison.
         at: Index,
-        /// The ranks of shards, each with [`View::span_sum`](synod_storage::mvcc::View::span_sum).
+        /// For each shard that the member has hashed, its rank (its index in the shard map) and its
+        /// [`View::span_sum`](synod_storage::mvcc::View::span_sum).
         sums: Vec<(u32, u64)>,
     },
     /// A login with a Kerberos ticket.
@@ -126,7 +134,8 @@ pub enum Change {
     /// A step of a move from another cluster.
     #[doc(hidden)]
     Move(Box<MoveChange>),
-    /// A revision that the leader had at a time; `None` if it stops recording times.
+    /// A mark with the leader's time and its revision at that time; `None` if the leader stops
+    /// recording times.
     #[doc(hidden)]
     Time(Option<Mark>),
     /// A change of the records of continuous backups.
@@ -195,7 +204,8 @@ impl Change {
         }
     }
 
-    /// Whether this change may make `caller`'s earlier decision wrong.
+    /// Whether this change may make `caller`'s earlier decision wrong. A change of the users may
+    /// alter the permissions that the decision rests on, and an abandoned shard loses its keys.
     pub(crate) fn conflicts_with(&self, caller: &Caller, decided: &Decided) -> bool {
         match self {
             Change::Store(operation) => decided.is_outdated_by(caller, &Caller::Nobody, operation, None),
@@ -297,6 +307,7 @@ impl Change {
                 let (learners_max, change) = Codec::from_bytes(body)?;
                 Change::FurtherLearner { caller, change, learners_max }
             }
+            // A `UserChange` has no tag, so it is decoded from `bytes` and not from `body`.
             _ => Change::Users(caller, Codec::from_bytes(bytes)?),
         })
     }

@@ -11,9 +11,10 @@
 //! this program could make them diverge, and nothing else would show it. So a member requests a
 //! comparison from time to time. This is an entry of the log: each member hashes its keys as of
 //! that entry, and proposes the hash as an entry, too. All members then reach the same conclusion
-//! from the hashes: a member that differs from the majority gets the alarm. Without a majority the
-//! alarm is for member 0, as in etcd, because the wrong member cannot be identified. In a divided
-//! keyspace this is done for each shard ([`ShardComparison`](crate::shard_map::ShardComparison)).
+//! from the hashes: a member that differs from the majority gets the alarm `Corrupt`. Without a
+//! majority the alarm names the id 0, which no member has, as in etcd, because the wrong member
+//! cannot be identified. In a divided keyspace this is done for each shard
+//! ([`ShardComparison`](crate::shard_map::ShardComparison)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,8 @@ use synod_storage::mvcc::Revision;
 use crate::Level;
 use crate::codec::{record, variants};
 
-/// The most alarms at a time: two for each possible member and for member 0.
+/// A request for an alarm beyond so many is ignored. There is room for both kinds at each possible
+/// member and at the id 0.
 const ALARMS_MAX: usize = 256;
 
 /// The kind of an alarm.
@@ -46,13 +48,14 @@ pub struct Alarm {
     pub kind: AlarmKind,
 }
 
-/// A change of the cluster's own state.
+/// A change of the [`ClusterState`]. It does not alter the members;
+/// [`MembershipChange`](crate::MembershipChange) does that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum MemberChange {
     /// Raise an alarm.
     Raise(Alarm),
-    /// Lower it.
+    /// Lower an alarm.
     Lower(Alarm),
     /// Compare all replicas as they are now. An unfinished comparison is abandoned.
     Compare,
@@ -93,7 +96,7 @@ pub struct Comparison {
     pub hashes: BTreeMap<NodeId, u64>,
 }
 
-// The level is stored with the last applied entry.
+// The level has no bytes here. The store keeps it with the last applied entry (`metadata.rs`).
 record!(ClusterState { level as skipped, alarms, comparison });
 record!(Comparison { at, revision, compacted, hashes });
 record!(Alarm { member, kind });
@@ -101,7 +104,8 @@ variants!(AlarmKind { 1 => NoSpace, 2 => Corrupt });
 variants!(MemberChange { 0 => Raise(alarm), 1 => Lower(alarm), 2 => Compare, 3 => Compared { at, hash } });
 
 impl ClusterState {
-    /// Applies a change by `origin`. `now` returns a comparison that begins at this entry.
+    /// Applies a change that the member `origin` has proposed. `now` makes the empty comparison
+    /// that would begin at this entry.
     pub(crate) fn change(
         &mut self,
         change: MemberChange,
@@ -136,8 +140,8 @@ impl ClusterState {
     }
 }
 
-/// The members whose hashes differ from those of most `voters`; 0 if all voters have answered and
-/// there is no majority.
+/// The members whose hashes differ from the one that a majority of the `voters` has. Without such a
+/// majority, the list has only the id 0 if all voters have answered, and is empty until then.
 pub(crate) fn different(hashes: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
     for hash in voters.iter().filter_map(|voter| hashes.get(voter)) {

@@ -1,12 +1,13 @@
 //! The binary form of everything that a node stores or sends.
 //!
-//! Numbers are little-endian. A list, a set, a map or a text follows its length, which has 32 bits.
-//! An option or an enum begins with one byte that names its variant. The macros `record!` and
-//! `variants!` list the fields of a type once, in the order of their bytes, and make both
-//! directions from that list. `field as form` gives a field one of the other forms at the end of
-//! this file.
+//! Numbers are little-endian. A list, a set, a map or a text begins with its length, which has 32
+//! bits. An option or an enum begins with one byte that names its variant. The macros `record!` and
+//! `variants!` list the fields of a type once, in the order of their bytes, and generate both the
+//! encoder and the decoder from that list. `field as form` encodes a field with the module `form`,
+//! one of those at the end of this file, instead of with its type's own `Codec`.
 //!
-//! These bytes are in users' logs and stores, so a list never changes: see [`level`](crate::level).
+//! These bytes are in users' logs and stores, so a list of fields never changes: see
+//! [`level`](crate::level).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,6 +40,7 @@ pub trait Codec: Sized {
     }
 }
 
+/// The macros call this function and the next for a field that has no `as form`.
 pub(crate) fn encode(value: &impl Codec, out: &mut impl BufMut) {
     value.encode(out);
 }
@@ -47,7 +49,8 @@ pub(crate) fn decode<T: Codec>(bytes: &mut Bytes) -> Option<T> {
     T::decode(bytes)
 }
 
-/// Decodes metadata of a store, which may lack it. `name` is a plural, for the error.
+/// Decodes a value from a store's metadata; `None` if the store has none. `name` is a plural that
+/// describes the value in the error.
 pub(crate) fn decode_stored<T: Codec>(stored: Option<Bytes>, name: &str) -> Result<Option<T>, StoreError> {
     stored.map(|bytes| T::from_bytes(bytes).ok_or_else(|| unknown_version(name))).transpose()
 }
@@ -71,8 +74,8 @@ macro_rules! record {
     };
 }
 
-/// Gives an enum the binary form of a tag and the fields of that variant. A variant that has
-/// several tags chooses between them with a guard.
+/// Gives an enum the binary form of a tag and the fields of that variant. A variant may be listed
+/// under several tags, and `tag if condition` then says which one is written.
 macro_rules! variants {
     ($type:ty { $(
         $tag:literal $(if $guard:expr)? => $variant:ident
@@ -106,7 +109,8 @@ macro_rules! variants {
 
 pub(crate) use {record, variants};
 
-/// Gives a type the binary form of two expressions: one encodes it, and the other decodes it.
+/// Implements `Codec` for types from two expressions that look like closures:
+/// `for Type: |value, out| encode, |bytes| decode;`. Type parameters stand before the `for`.
 macro_rules! forms {
     ($(
         $(<$($part:ident $(: $bound:ident)?),*>)? for $type:ty:
@@ -145,7 +149,8 @@ forms! {
     for String:
         |text, out| put_slice(text.as_bytes(), out),
         |bytes| String::from_utf8(take_slice(bytes)?.to_vec()).ok();
-    // It is copied, so that a value which lives long does not keep a whole entry in memory.
+    // Decoding copies the bytes, so that a value which lives long does not keep a whole entry in
+    // memory.
     for Bytes:
         |text, out| put_slice(text, out),
         |bytes| take_slice(bytes).map(|slice| Bytes::copy_from_slice(&slice));
@@ -217,7 +222,8 @@ pub(crate) fn put_all<I: ExactSizeIterator, O: BufMut>(items: I, out: &mut O, pu
     }
 }
 
-/// The collection grows with the items that are there, whatever number the bytes claim.
+/// Decodes what `put_all` wrote. The collection grows only with the items that are there, so a
+/// false count cannot cause a large allocation.
 fn take_all<T: Codec, C: FromIterator<T>>(bytes: &mut Bytes) -> Option<C> {
     let count = u32::decode(bytes)?;
     (0..count).map(|_| decode(bytes)).collect()
@@ -249,8 +255,9 @@ pub(crate) mod skipped {
     }
 }
 
-/// The last field of a message that travels alone, which earlier programs lack. It begins with a
-/// byte that is the tag of no message, so they stop reading there. The default has no bytes.
+/// An optional last field, which earlier programs lack. No other value may follow it in the bytes.
+/// It begins with a byte that is the tag of no message, so those programs stop reading there. A
+/// field that has its default value is not written at all.
 pub(crate) mod trailing {
     use super::*;
 
@@ -272,7 +279,7 @@ pub(crate) mod trailing {
     }
 }
 
-/// An option without its flag, where a tag shows that it has a value.
+/// An option without its flag, for places where an earlier tag or flag shows that it has a value.
 pub(crate) mod present {
     use super::*;
 

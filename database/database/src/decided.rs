@@ -5,10 +5,11 @@
 //! second shard cannot evaluate its conditions.
 //!
 //! # Rules
-//! 1. Such an operation has no effect when it is applied bare, and the session table does not
-//!    record it.
-//! 2. Its origin reads the conditions from the replicas, as of the last entry that it has applied.
-//!    It proposes the operation again under the same name, with the decision and that index.
+//! 1. Such an operation has no effect when it is applied *bare*, that is, without a decision. The
+//!    session table does not record it then.
+//! 2. Its origin, the node where the client waits, reads the conditions from the replicas, as of
+//!    the last entry that it has applied. It proposes the operation again under the same identity,
+//!    with the decision and that entry's index.
 //! 3. The leader looks through the entries after that index. If one of them may have changed what
 //!    was read, it marks the decision as outdated, and rules 1 and 2 apply again
 //!    (`node/group/reservations.rs`).
@@ -17,8 +18,8 @@
 //! counts is the one that a store of all keys would make at that entry, and no replica ever waits
 //! for another. This is optimistic validation (Kung and Robinson, 1981), as in FoundationDB.
 //!
-//! A user may attach a key to a lease, or end it, only if the user may write all its keys. These
-//! can be in any shard, so that permission is part of the decision.
+//! A user may attach a key to a lease, or revoke the lease, only if the user may write all keys of
+//! that lease. These can be in any shard, so that permission is part of the decision.
 
 use std::collections::BTreeSet;
 
@@ -32,18 +33,19 @@ use crate::codec::record;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Decided {
-    /// The decision holds after this entry.
+    /// The last entry that was applied when the conditions were read.
     pub read_at: Index,
-    /// The keys on which it rests.
+    /// The keys that were read for the decision.
     pub keys: Vec<KeyRange>,
-    /// The leases of these keys.
+    /// The leases of these keys. The revocation of one would delete keys that were read.
     pub leases: BTreeSet<LeaseId>,
     /// Whether the caller may write the keys of the operation's leases; `None` if the caller needs
     /// no such check.
     pub may_use_leases: Option<bool>,
-    /// Set by the leader: the entry has no effect.
+    /// Set by the leader if a later entry may have changed what was read. The entry then has no
+    /// effect.
     pub is_outdated: bool,
-    /// The course of the operation.
+    /// Which branches of the operation are taken.
     pub decision: Decision,
     /// The client's operation, with all its branches.
     pub operation: Operation,
@@ -53,7 +55,8 @@ record!(Decided { read_at, keys, leases, may_use_leases, is_outdated, decision, 
 record!(Decision { path, missing });
 
 impl Decided {
-    /// Stands for a decision that is yet to be made from these keys.
+    /// A placeholder for a decision that is yet to be made from these keys. The leader uses it to
+    /// find the proposals that would conflict with that decision.
     pub(crate) fn awaited(operation: Operation, keys: Vec<KeyRange>) -> Decided {
         Decided {
             read_at: Index(0),
@@ -79,7 +82,9 @@ impl Decided {
             return self.leases.contains(id);
         }
 
-        // A key that the same user has attached is one that this user may write.
+        // If the caller's right to its leases was checked, another user who attaches a key to one
+        // of them may void that check. A key that the caller attaches is one that the caller may
+        // write.
         let is_stranger = self.may_use_leases.is_some() && !caller.is_same_user(writer);
         let used = if is_stranger { leases_of(&self.operation) } else { BTreeSet::new() };
         let path = decision.map(|decision| &decision.path[..]);

@@ -1,4 +1,5 @@
-//! Known bugs that tests can switch on.
+//! Known bugs that tests can switch on, to show that the simulator finds them. Each comment
+//! describes the wrong behaviour. The correct code asks for the switch at the place of the bug.
 
 /// Bugs that databases of this kind have had, each behind a switch where the correct code is. All
 /// are off by default. Tests switch one on and require the simulator to find it. Consensus has its
@@ -25,8 +26,8 @@ pub struct Flaws {
     pub outdated_logins_count: bool,
     /// Members that were removed from the list stay voters.
     pub removed_voter_counts: bool,
-    /// A leader judges a change of the members at once, and counts members as absent if they have
-    /// not answered since its election.
+    /// A leader judges a change of the members at once, without a new round of heartbeats, and
+    /// counts members as absent if they have not answered since its election.
     pub silence_counts_as_absence: bool,
 }
 
@@ -34,7 +35,8 @@ pub struct Flaws {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ShardFlaw {
-    /// The leader takes a decision without a look at the entries since its reads.
+    /// The leader accepts the decision of a transaction without checking the entries since its
+    /// reads.
     DecisionUnchecked,
     /// A second decision about an operation counts like the first.
     LastDecisionCounts,
@@ -44,27 +46,29 @@ pub enum ShardFlaw {
     ReadSkipsReplica,
     /// The origin answers a change from the keys that it holds, before it has the other results.
     ResultTooEarly,
-    /// The log lets committed entries go, whatever the replicas have.
+    /// Committed entries may leave the log, even if the replicas of a shard still need them.
     LogForgetsWhatVotersHave,
-    /// The log lets entries go that one replica of each shard has.
+    /// Entries may leave the log as soon as a single replica of each shard has them.
     LogForgetsWhatOneReplicaHas,
     /// Members that have given a shard up still count for the entries that may leave the log.
     LogForgetsWhatFormerReplicaHad,
     /// A member that gets a snapshot keeps its shards, although it has skipped their changes.
     ReturnKeepsShards,
-    /// A copy has the source's newest changes, which its receiver applies again.
+    /// The copy of a shard includes its sender's newest changes, which the receiver then applies
+    /// again from the log.
     CopyTooNew,
-    /// Replicas give a shard up without a look at those that remain.
+    /// Replicas give a shard up without checking the replicas that remain.
     GivenUpUnchecked,
     /// A snapshot of the shared state leaves the receiver with its old sessions.
     SharedStateLacksSessions,
     /// A watch over several shards gets its events up to the revision of the fastest one.
     WatchFollowsFastestPart,
-    /// A member is removed on the word of replicas that have been silent since.
+    /// The removal of a member relies on other replicas of its shards that have fallen silent since
+    /// their last reports.
     AbsentReplicasCount,
     /// Changes are taken however far the replicas of their shards are behind.
     WritersOutrunReplicas,
-    /// The planner goes by the number of shards, and not by their bytes.
+    /// The planner balances the number of shards, and not their bytes.
     PlannerCountsShards,
     /// The planner moves a shard to an emptier member even if that member becomes the fuller one.
     PlannerOvershoots,
@@ -80,13 +84,13 @@ pub enum ShardFlaw {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MaintenanceFlaw {
-    /// The quota counts all that the engine stores.
+    /// The quota counts all that the engine stores, including dead data.
     DeadDataCounts,
     /// The store is measured only when its revision has changed.
     MeasuresOnlyAfterWrites,
     /// A member ignores the `NoSpace` alarms of the others.
     AlarmBindsOnlyItsMember,
-    /// A leader takes its full store for a fault.
+    /// A leader treats its full store as a fault, and hands over its leadership.
     FullLeaderHandsOver,
     /// A member hashes its keys although it has compacted since the comparison began.
     HashIgnoresCompaction,

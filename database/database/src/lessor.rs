@@ -13,7 +13,8 @@
 //!   is renewed in time needs neither.
 //! - A renewal takes effect only after a read index has confirmed that the node still leads. So a
 //!   deposed leader does not renew a lease that its successor may revoke.
-//! - Time in which the leader has stood still does not count, since it could renew nothing.
+//! - Time in which the leader has *stood still*, as in a paused process, does not count, since it
+//!   could renew nothing.
 //! - An expired lease is revoked by an ordinary entry of the log. The leader proposes it only in
 //!   the term in which the lease expired, so a stale leader's decision never reaches the log of a
 //!   later one.
@@ -52,15 +53,20 @@ pub struct Lessor {
     granted: BTreeMap<LeaseId, Duration>,
     /// The time that remained at the last checkpoint of leases that were not renewed since.
     recorded: BTreeMap<LeaseId, Duration>,
+    /// Whether this node keeps the deadlines, which it does from `promote` until `demote`.
     leads: bool,
-    /// When leases expire. Empty unless this node leads, as is all that follows.
+    /// When leases expire. It is empty unless this node leads, and so are `checkpoints`, `proposed`
+    /// and `unrecorded`.
     deadlines: Deadlines,
     /// When leases are due for a checkpoint.
     checkpoints: Deadlines,
+    /// How long a lease goes without a renewal before its checkpoint; `None` if there are no
+    /// checkpoints.
     checkpoint_every: Option<Duration>,
     /// No lease is due for a checkpoint before this time.
     checkpoints_pause: Mono,
-    /// Leases with a checkpoint, and the last record that this leader has proposed for each.
+    /// The last kind of entry that this leader has proposed about the time of each lease. A lease
+    /// stays here until its renewal is applied or it is revoked.
     proposed: BTreeMap<LeaseId, Proposed>,
     /// Leases that were renewed after a checkpoint, until the log has that renewal.
     unrecorded: BTreeSet<LeaseId>,
@@ -73,11 +79,12 @@ enum Proposed {
     Renewal,
 }
 
-/// Times of leases, by lease and in order.
+/// A time for each lease, which can be looked up by lease or taken in the order of the times.
 #[derive(Clone, Debug, Default)]
 struct Deadlines {
     times: BTreeMap<LeaseId, Mono>,
-    /// The times, without those that [`Deadlines::pop`] has returned.
+    /// The queue of the times. [`Deadlines::pop`] removes a lease only from here. So an expired
+    /// lease that is in `times` and not in `order` is waiting for its revocation.
     order: BTreeSet<(Mono, LeaseId)>,
 }
 
@@ -222,8 +229,8 @@ impl Lessor {
         Some(LeaseTime { granted, remaining: granted })
     }
 
-    /// Whether the lease's time comes from a renewal that the next leader would not know. No
-    /// answer may show that time, also not one to a mere question.
+    /// Whether the lease's time comes from a renewal that the next leader would not know of. No
+    /// answer may show that time yet, even to a client that only reads it.
     pub(crate) fn has_unrecorded_renewal(&self, id: LeaseId) -> bool {
         self.unrecorded.contains(&id)
     }
@@ -248,7 +255,8 @@ impl Lessor {
         while expired.len() < limit
             && let Some(id) = self.deadlines.pop(now)
         {
-            // After `retry_revoke` it may be another lease with this id.
+            // `retry_revoke` queues a lease under another time than its deadline. Its id may belong
+            // to a new lease by now, which has not expired.
             if self.deadlines.times.get(&id).is_some_and(|ends| *ends <= now) {
                 expired.push(id);
             }
@@ -262,8 +270,8 @@ impl Lessor {
         self.deadlines.times.len().saturating_sub(self.deadlines.order.len())
     }
 
-    /// Returns these leases from [`Lessor::expired`] again at time `at`: the proposals to revoke
-    /// them were refused.
+    /// Makes [`Lessor::expired`] return these leases again at time `at`, because they could not be
+    /// revoked yet.
     pub fn retry_revoke(&mut self, ids: &[LeaseId], at: Mono) {
         for id in ids {
             if self.deadlines.times.contains_key(id) {
@@ -309,7 +317,8 @@ impl Lessor {
         self.recorded.contains_key(&id) || self.proposed.contains_key(&id)
     }
 
-    /// Notes that the renewal of a lease with a checkpoint is proposed. False if it was before.
+    /// Notes that the renewal of a lease with a checkpoint is proposed. Returns false if that was
+    /// noted already, so that no second proposal is needed.
     pub fn propose_renewal(&mut self, id: LeaseId) -> bool {
         let before = self.proposed.insert(id, Proposed::Renewal);
         before != Some(Proposed::Renewal)

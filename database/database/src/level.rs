@@ -13,19 +13,20 @@
 //!
 //! 1. The first byte of an entry's envelope is the level that is needed to read it.
 //! 2. When a connection is established, a member requests the level that its peer reads
-//!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). A peer that does not answer reads
-//!    the first. The answer may be lost, so the request is repeated at growing intervals.
+//!    ([`MemberMessage::Reads`](crate::MemberMessage::Reads)). A peer that does not answer is taken
+//!    to read only [`Level::FIRST`]. The answer may be lost, so the request is repeated at growing
+//!    intervals.
 //! 3. A leader accepts a change into its log only if the cluster has reached its level, or if every
 //!    member has reported that it reads it. Until then, the proposer behaves like a program of the
-//!    level before. A change of the members waits only for those that are connected: a lost member
-//!    never answers, and must be removable. The same holds for [`Level::PLANNER`]. A login with a
-//!    ticket, and the levels from [`Level::TIMES`] on, also wait for those that were last known to
-//!    be older.
+//!    level before. Some changes do not wait for a member that is disconnected, because a lost
+//!    member never answers, and must be removable. Changes of the members, and those of
+//!    [`Level::PLANNER`], never wait for it. A login with a ticket, and the levels from
+//!    [`Level::TIMES`] on, wait for it only if it was last known to be older.
 //! 4. The first such entry raises the cluster's level. The level is in every replica's store and in
 //!    its snapshots. Before that, any member can return to an older program. After it, an older
-//!    program refuses the store at its start. The exceptions are entries that leave nothing in
-//!    the store that an older program must read: a further learner, a login with a ticket, and
-//!    those of [`Level::TIMES`], and of [`Level::INTENTS`] and later ones.
+//!    program refuses the store at its start. Some entries do not raise the level, because they
+//!    leave nothing in the store that an older program must read: a further learner, a login with a
+//!    ticket, the entries of [`Level::TIMES`], and those from [`Level::INTENTS`] on.
 //! 5. A program that finds an entry, a snapshot or a store of a higher level than its own stops
 //!    with a message that explains this. Nothing is lost: the newer program can continue.
 //!
@@ -62,7 +63,7 @@ impl Level {
     pub const SHARDS: Level = Level(8);
     /// Probes between the members' failure detectors. No store has this level.
     pub const PROBES: Level = Level(9);
-    /// The addition of a learner beside another one. It came with the probes.
+    /// The addition of a learner beside another one. It shares its number with `PROBES`.
     pub(crate) const LEARNERS: Level = Level::PROBES;
     /// Logins with Kerberos tickets. No store has this level.
     pub const TICKETS: Level = Level(10);
@@ -80,15 +81,18 @@ impl Level {
     pub const INTENTS: Level = Level(16);
     /// The messages with which a damaged member fetches a sound store. No store has this level.
     pub(crate) const REPLACEMENTS: Level = Level(17);
-    /// The witnesses of standbys, and further steps of a move. They came with the replacements.
+    /// The witnesses of standbys, and further steps of a move. It shares its number with
+    /// `REPLACEMENTS`.
     pub(crate) const WITNESSES: Level = Level::REPLACEMENTS;
     /// The highest that this program reads.
     pub const NEWEST: Level = Level::REPLACEMENTS;
 
-    /// The level that a cluster has at least after an entry of this level.
+    /// The level to which an entry of this level raises its cluster; `FIRST` for the exceptions of
+    /// rule 4.
     ///
-    /// Older programs read a list with several learners, and carry the other records along unread.
-    /// And a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
+    /// These need no higher level, because older programs read a list with several learners, and
+    /// keep the other records in the store without reading them. A higher level would also do harm:
+    /// a cluster at [`Level::SHARDS`] or above is treated as one that may be divided.
     pub(crate) fn lasting(self) -> Level {
         let leaves_nothing = matches!(
             self,
@@ -110,7 +114,8 @@ impl fmt::Display for Level {
     }
 }
 
-/// The message for an operator when `found` needs a newer program.
+/// The message for an operator about data of the level `needed`, which is too new for this program.
+/// `found` names that data.
 pub(crate) fn too_new(found: &str, needed: Level) -> String {
     format!(
         "{found} is of {needed}, and this version of the program reads up to {}: the cluster has been upgraded; start this member with the \
@@ -132,6 +137,7 @@ pub(crate) fn exit_with(sentence: String) -> ! {
 /// The format levels that a node's peers have said they read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerLevels {
+    /// The last answer of each peer. It stays after a disconnection, until the next connection.
     levels: BTreeMap<NodeId, Level>,
     connected: BTreeSet<NodeId>,
     /// The connected peers that have not answered.
@@ -146,7 +152,8 @@ struct Question {
     wait: Duration,
 }
 
-/// The first wait for a peer's level. It doubles, because the first program never answers.
+/// The first wait for a peer's level. It doubles with each request, because a program of the first
+/// level never answers.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 impl PeerLevels {
@@ -158,8 +165,9 @@ impl PeerLevels {
         self.asked.insert(peer, Question { asked_at: now, wait: ASK_AGAIN_AFTER });
     }
 
-    /// A peer that is to be asked for its level again now. It need not have been heard: two
-    /// followers may exchange no other message until one needs the other for a repair.
+    /// A peer that is to be asked for its level again now, which counts as asked from then on.
+    /// Silent peers are asked too: two followers may exchange no other message until one needs the
+    /// other for a repair.
     pub fn next_to_ask(&mut self, now: Mono) -> Option<NodeId> {
         let is_due = |question: &Question| now.since(question.asked_at) >= question.wait;
         let (peer, question) = self.asked.iter_mut().find(|(_, question)| is_due(question))?;

@@ -8,10 +8,10 @@
 //!
 //! # How it works
 //! A *life* lasts from a start of a member to its end. It has a number and a random tag, and a data
-//! directory lists its last lives, each with the number of records that the log had at its end.
-//! A member also keeps the last [`Sighting`] of each peer. Before two members exchange messages,
-//! each shows the other its [`Credentials`], and both check in both directions that the sighting
-//! lies in the list:
+//! directory lists its last lives, each with the number of records that the log had at its end. A
+//! member also keeps the last [`Sighting`] of each peer. Before two members exchange messages, each
+//! shows the other its [`Credentials`]. Both then check, for each of the two, that its list of
+//! lives includes the other's sighting of it. This reveals each kind of loss:
 //!
 //! - An empty disk has another directory id.
 //! - A copy of a stopped member lacks the lives that the original had since. Its own next lives
@@ -22,8 +22,9 @@
 //! The [`guard`](crate::guard) decides what follows.
 //!
 //! # Assumptions
-//! A peer can check only against its own sightings: a member is admitted by one that has been away
-//! since the copy was made. A peer that has been away for [`LIVES_MAX`] lives admits it, too.
+//! A peer can check only against its own sightings. So a member on an old copy is admitted by a
+//! peer that has not seen it since the copy was made. It is also admitted by a peer that has missed
+//! [`LIVES_MAX`] of its lives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +45,8 @@ pub const REPLACE: &str = "start the member on an empty directory, and it copies
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Life {
-    /// Counts the starts on a directory and its originals, from 1.
+    /// The number of the start, from 1. A copy of a directory goes on counting where its original
+    /// was.
     pub number: u64,
     /// A random number that is drawn at the start.
     pub tag: u64,
@@ -68,7 +70,7 @@ pub struct Sighting {
 pub enum Mismatch {
     /// It is another directory.
     OtherDirectory,
-    /// It is a copy that lacks this sighting.
+    /// It is an older copy, whose lives do not include this sighting.
     OlderCopy(Sighting),
 }
 
@@ -84,11 +86,13 @@ pub enum Estrangement {
 /// A member's own lives, and its last sightings of its peers. The driver keeps it on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lives {
+    /// The id of this member's data directory.
     directory: u64,
     /// The lives, oldest first, each with the records at its end. The present one has `u64::MAX`.
     own: Vec<(Life, u64)>,
-    /// The numbers of lives for which this member was refused. They stay in the list, or a
-    /// supervisor that restarts the member again and again would make it forget them.
+    /// The numbers of the lives in which a peer has seen more than this directory has. These lives
+    /// stay in `own`, or a supervisor that restarts the member again and again would push the
+    /// evidence out.
     disputed: BTreeSet<u64>,
     sightings: BTreeMap<NodeId, Sighting>,
 }
@@ -96,10 +100,11 @@ pub struct Lives {
 /// The facts that a member shows to one peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
-    /// The member as it is now, and its lives as in [`Lives::own`].
+    /// The member as it is now.
     present: Sighting,
+    /// Its lives, as in [`Lives::own`].
     own: Vec<(Life, u64)>,
-    /// The id that the peer's directory must have.
+    /// The id that the peer's directory must have; `None` if the member knows none.
     peer_directory: Option<u64>,
     /// The member's last sighting of the peer.
     peer: Option<Sighting>,
@@ -145,7 +150,9 @@ impl Lives {
         &self.sightings
     }
 
-    /// The credentials for a peer. `published` is the directory that the log names for it.
+    /// The credentials that this member, with this many durable `records`, shows to a peer.
+    /// `published` is the id of the directory that the peer has published through the log. It
+    /// counts only if there is no sighting.
     pub fn credentials(&self, peer: NodeId, published: Option<u64>, records: u64) -> Credentials {
         let peer = self.sightings.get(&peer).copied();
         let peer_directory = peer.map(|peer| peer.directory).or(published);
@@ -164,6 +171,8 @@ impl Lives {
         published: Option<u64>,
         theirs: &Credentials,
     ) -> Result<(), Estrangement> {
+        // `check` does not look at the records of the present life, so their number does not
+        // matter.
         let ours = self.credentials(peer, published, 0);
         if let Err(mismatch) = ours.check(theirs) {
             if let Mismatch::OlderCopy(sighting) = mismatch
@@ -205,8 +214,9 @@ impl Credentials {
         self.present
     }
 
-    /// As [`Credentials::check`], and the present life must not have gone back. Only the member
-    /// itself can check that: at the witness, news of its progress may overtake its credentials.
+    /// As [`Credentials::check`], and the present life must not have fewer records than the
+    /// `witness` has seen. Only the member itself can check that: at the witness, news of its
+    /// progress may overtake its credentials.
     pub(crate) fn check_own(&self, witness: &Credentials) -> Result<(), Mismatch> {
         self.check(witness)?;
         match witness.peer {
@@ -217,7 +227,8 @@ impl Credentials {
         }
     }
 
-    /// Checks that this member has all that the `witness` has seen of it.
+    /// Checks that this member has all that a peer has seen of it. `witness` is that peer's
+    /// credentials.
     pub(crate) fn check(&self, witness: &Credentials) -> Result<(), Mismatch> {
         if witness.peer_directory.is_some_and(|directory| directory != self.present.directory) {
             return Err(Mismatch::OtherDirectory);
@@ -225,6 +236,8 @@ impl Credentials {
         let Some(seen) = witness.peer else { return Ok(()) };
         let is_included = match self.own.iter().find(|(life, _)| life.number == seen.life.number) {
             Some((life, ended)) => *life == seen.life && seen.records <= *ended,
+            // An earlier life has dropped out of the list, and cannot be checked. A later one is
+            // lost.
             None => seen.life.number < self.present.life.number,
         };
         if is_included { Ok(()) } else { Err(Mismatch::OlderCopy(seen)) }

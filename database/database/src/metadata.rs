@@ -23,12 +23,13 @@ pub(crate) const META_CLUSTER: &[u8] = b"cluster";
 pub(crate) const META_MEMBERS: &[u8] = b"members";
 /// The list of members; missing until it changes for the first time.
 pub(crate) const META_MEMBERSHIP: &[u8] = b"membership";
-/// The held keys, among the store's metadata; missing while the keyspace is whole.
+/// The keys whose versions this member holds; missing while the keyspace is undivided.
 pub(crate) const META_HELD: &[u8] = b"held";
-/// The partial spans and the dropped ones.
+/// The spans of keys that are in the store but not held: those of unfinished copies, and those that
+/// were given up and are not cleared yet.
 pub(crate) const META_UNHELD: &[u8] = b"unheld";
 
-/// The keys whose versions a view has; `None` while the keyspace is whole.
+/// The keys whose versions a view has; `None` while the keyspace is undivided.
 ///
 /// # Errors
 /// When the store cannot be read.

@@ -1,13 +1,17 @@
-//! When a leader hands over, and to whom.
+//! When a leader hands over its leadership, and to whom. Each review of the detector ends with
+//! `review_leadership`.
 //!
-//! - **A stalled leader** hands over, but only if a majority without it is sound. When all
-//!   disks are slow, an election would only add to the wait.
-//! - **A slow leader** hands over when a write would have been twice as fast at another member for
-//!   four election timeouts, and faster by a twentieth of one. Each member reports the round trip
-//!   to its nearest majority and the lateness of its timers. The syncs are the same for any leader.
+//! - **A stalled leader** hands over, but only if a majority without it is sound. When all disks
+//!   are slow, an election would only add to the wait. A leader that is *unfit*, because of damage
+//!   or a fault that its driver has found, needs only a sound successor.
+//! - **A slow leader** hands over when, for four election timeouts, a write would have been twice
+//!   as fast at another member, and faster by at least a twentieth of a timeout. Each member
+//!   reports the round trip to its nearest majority and the lateness of its timers. The syncs are
+//!   the same for any leader.
 //! - **A leader that is announced as away** hands over to a voter that is not.
-//! - **Leadership does not go round in a circle.** A cause that moves with it, such as the load, is
-//!   no reason: after any hand-over there is a pause, which doubles with each that follows soon.
+//! - **Leadership does not go round in a circle.** A slowness that moves with the leadership, such
+//!   as that from the load, would cause endless hand-overs. So after any hand-over a slow leader
+//!   stays for a pause, which doubles with each hand-over that follows soon.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -19,7 +23,7 @@ use super::{Detector, DetectorFlaw, Motive, Notice, Report, quickest_majority, v
 
 /// The election timeouts for which another member must have been better.
 const COMPARED_ELECTIONS: u32 = 4;
-/// The least gain, as a share of the election timeout.
+/// A hand-over for speed must gain at least the election timeout divided by this.
 const GAIN_DIVISOR: u32 = 20;
 /// The election timeouts after a hand-over in which a slow leader stays.
 const PAUSE_ELECTIONS: u32 = 60;
@@ -34,13 +38,14 @@ const SOUND_FACTOR: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Handover {
-    /// Since when some member has been better.
+    /// Since when a successor has been so much faster than this leader, in every review.
     outdone_since: Option<Mono>,
-    /// The last hand-over that this node has seen.
+    /// The pause after the last hand-over that this node has seen.
     last: Option<Pause>,
     /// This node's own last attempt.
     attempt: Option<Attempt>,
-    /// The commit index at the sample before the last. A successor must have these entries.
+    /// The commit index is sampled every half election timeout. This is the sample before the last.
+    /// A successor must have these entries.
     older_commit: Index,
     /// The commit index at the last sample, and the time of that.
     newer_commit: Index,
@@ -63,9 +68,12 @@ struct Attempt {
 /// The order of successors, from the best to the worst. An earlier field outweighs the later ones.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    /// It is not ready to lead (`Detector::is_ready`).
     is_lacking: bool,
+    /// This node is stalled, and that member is not much better off.
     is_no_better: bool,
     is_away: bool,
+    /// This node's last attempt went to that member, and this node leads nevertheless.
     has_failed: bool,
     /// Its [`Report::delay`], in multiples of the least gain.
     delay: u128,
@@ -78,7 +86,7 @@ impl Handover {
     /// Notes a hand-over between any two members.
     pub fn note(&mut self, now: Mono, unit: Duration) {
         let doublings = match self.last {
-            // These are messages of the same one.
+            // One hand-over is noted several times, once for each of its messages.
             Some(last) if now.since(last.since) < unit => last.doublings,
             Some(last) if now.since(last.since) < last.length(unit) * SOON_PAUSES => {
                 DOUBLINGS_MAX.min(last.doublings + 1)
@@ -88,6 +96,7 @@ impl Handover {
         self.last = Some(Pause { since: now, doublings });
     }
 
+    /// Whether this leader has found a faster member, and is waiting to see whether that lasts.
     pub fn is_comparing(&self) -> bool {
         self.outdone_since.is_some()
     }
@@ -100,7 +109,8 @@ impl Pause {
 }
 
 impl Detector {
-    /// Sound members come first, then those that have the log, then the quickest.
+    /// The best voter to lead next, by `Rank`; `None` if this node does not lead, or reaches no
+    /// voter that may. Even the best one need not be ready.
     pub(crate) fn successor(&self, now: Mono, raft: &Raft) -> Option<NodeId> {
         let rank = |(id, progress): (&NodeId, &Progress)| {
             let delay = self.fresh_report(*id, now).and_then(|report| report.delay);
@@ -123,8 +133,8 @@ impl Detector {
         reachable.map(rank).min().map(|best| best.id)
     }
 
-    /// Whether a follower answers, is not stalled, and has nearly all entries. Proposals stop until
-    /// it has the others.
+    /// Whether a follower answers, is not stalled, and has nearly all entries. During a hand-over,
+    /// proposals stop until it has the rest.
     fn is_ready(&self, id: NodeId, now: Mono, raft: &Raft) -> bool {
         let Some(progress) = raft.progress().and_then(|peers| peers.get(&id)) else { return false };
         now.since(progress.heard) < self.unit
@@ -160,7 +170,9 @@ impl Detector {
     /// Whether a peer is much better off than this node, which is stalled.
     fn is_sound(&self, id: NodeId, now: Mono, raft: &Raft) -> bool {
         let sync_max = self.own.sync(now).max(self.own.stall()) / SOUND_FACTOR;
-        // A long entry stalls all members, whose drivers notice that at different times.
+        // A long entry stalls all members, whose drivers notice that at different times. So unless
+        // this node's own disk is stalled, its fault must have lasted before any peer counts as
+        // better off.
         let is_early = |since: Mono| now.since(since) < self.own.stall();
         if self.own.sync(now) < self.own.stall() && self.own.unfit_since.is_none_or(is_early) {
             return false;
@@ -179,7 +191,7 @@ impl Detector {
         voters_of(raft).decided_by(|id| id != self.me && self.is_sound(id, now, raft))
     }
 
-    /// The member to hand over to now.
+    /// The member to hand over to now; `None` if this node does not lead, or should go on leading.
     pub(super) fn review_leadership(&mut self, now: Mono, raft: &Raft) -> Option<NodeId> {
         let unit = self.unit;
         let handover = &mut self.handover;
@@ -189,7 +201,7 @@ impl Detector {
             handover.sampled_at = now;
         }
 
-        // The comparison begins anew, unless this review confirms it.
+        // The time is put back below only if this review finds a faster member again.
         let outdone_since = handover.outdone_since.take();
         if handover.attempt.is_some_and(|attempt| now.since(attempt.at) >= unit * PAUSE_ELECTIONS) {
             handover.attempt = None;
@@ -230,7 +242,8 @@ impl Detector {
         Some(to)
     }
 
-    /// The motive for a hand-over, if that member is so much better at this moment.
+    /// The motive for a hand-over to the member `to`, if writes would be enough faster there at
+    /// this moment, and no pause is running.
     fn compare(&self, to: NodeId, now: Mono, raft: &Raft) -> Option<Motive> {
         if self.handover.last.is_some_and(|pause| now.since(pause.since) < pause.length(self.unit)) {
             return None;

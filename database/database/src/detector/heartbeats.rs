@@ -1,7 +1,9 @@
-//! A follower's φ accrual detector for the heartbeats of its leader.
+//! A follower's φ accrual detector for the heartbeats of its leader. It learns the distribution of
+//! the gaps between them, and φ says how unlikely the present silence is.
 //!
-//! The leader has two intervals, and announces the longer one. Reads cause heartbeats in between.
-//! So a gap is counted as the usual interval plus its excess over the announced one.
+//! The leader has two intervals: the usual one, and a longer one *at rest*. Each heartbeat
+//! announces which of them follows. Reads cause further heartbeats in between. To make all gaps
+//! comparable, a gap is counted as the usual interval plus its excess over the announced one.
 
 use std::time::Duration;
 
@@ -14,7 +16,8 @@ use super::Report;
 const THRESHOLD: Phi = Phi::thousandths(8_000);
 /// The gaps that count: half a minute of a busy leader.
 const WINDOW_GAPS: usize = 300;
-/// The gaps with which the window begins. With few, one late heartbeat would dominate it.
+/// The window begins with so many gaps of the usual interval. With few, one late heartbeat would
+/// dominate it.
 const FIRST_GAPS: usize = 30;
 /// The accepted pause, in hundredths of the election timeout. TCP needs 200 ms and a round trip
 /// to repeat a lost packet.
@@ -31,9 +34,10 @@ pub(super) struct Heartbeats {
     gaps: Gaps,
     /// When the last heartbeat has arrived.
     last: Option<Mono>,
-    /// The interval that it has announced; the usual one before the first.
+    /// The interval that the last heartbeat has announced; the usual one before the first.
     announced: Duration,
-    /// When the last gap was added.
+    /// When the last gap was added. At most two count in each interval, however many heartbeats
+    /// reads cause.
     counted_at: Mono,
 }
 
@@ -73,7 +77,8 @@ impl Heartbeats {
         if let Some(last) = self.last
             && now.since(self.counted_at) >= interval / 2
         {
-            // A longer gap was an outage, which says nothing about the next heartbeat.
+            // The gap is capped, because a longer one was an outage, which says nothing about the
+            // next heartbeat.
             self.gaps.add(self.gap(now.since(last)).min(interval + self.config.pause * 2), WINDOW_GAPS);
             self.counted_at = now;
         }
@@ -93,8 +98,8 @@ impl Heartbeats {
         Phi::thousandths((phi * 1e3) as u32)
     }
 
-    /// The silence after which the level reaches the threshold: of a busy leader, and of one at
-    /// rest.
+    /// The silence after which the leader is suspected, with a round trip added: first for a busy
+    /// leader, and then for one at rest.
     pub fn patience(&self, round_trip: Duration) -> (Duration, Duration) {
         let busy = self.config.patience(THRESHOLD, &self.gaps) + round_trip;
         (busy, busy + self.at_rest.saturating_sub(self.config.interval))

@@ -3,7 +3,8 @@
 //!
 //! # What is measured
 //! - The gaps between the leader's heartbeats, by φ accrual (`heartbeats.rs`).
-//! - The node's own syncs and late timers, with Lifeguard's local health (`own.rs`).
+//! - The node's own syncs and late timers (`own.rs`). Lifeguard's *local health* is a score that
+//!   rises with each bad sign. Waits are multiplied by that score plus one.
 //! - The round trip and the clock offset of each peer, by NTP's exchange and filter (`peer.rs`).
 //!   Each [`Probe`] also carries its sender's [`Report`] about itself.
 //!
@@ -14,12 +15,13 @@
 //! - A peer that does not answer is pinged through others, as in SWIM. If only that path works,
 //!   the driver is asked for a *detour* (`probes.rs`).
 //!
-//! Safety rests on none of it. All times are multiples of Raft's `election_least`, which is also
+//! Safety rests on none of it. All times are multiples of Raft's `election_least`, which the code
+//! calls the *unit* or the election timeout; constants named `_ELECTIONS` count in it. It is also
 //! the longest time until a leader is suspected. Members of format level 8 and below get no probes,
 //! and such a leader is suspected after that time.
 //!
-//! The detector has no timer. It acts when a timer of Raft fires or a heartbeat arrives, so that an
-//! idle member does not wake more often.
+//! The detector has no timer. The node calls `review` when a timer of Raft fires or a heartbeat
+//! arrives, so that an idle member does not wake more often.
 
 mod handover;
 mod heartbeats;
@@ -49,9 +51,11 @@ pub use self::report::Report;
 
 /// The most notices that wait for the driver. Older ones are dropped.
 const NOTICES_MAX: usize = 64;
-/// The highest score of elections without a result. The wait grows to one more than this multiple.
+/// The most elections without a result that count. Each lengthens the wait for the next by its
+/// original length.
 const ELECTION_SCORE_MAX: u32 = 4;
-/// A longer sync or round trip counts as this many election timeouts, so that waits stay bounded.
+/// A longer sync or round trip counts as this many election timeouts, so that waits stay bounded. A
+/// peer's report is also used for this long.
 const ESTIMATE_ELECTIONS_MAX: u32 = 10;
 
 /// Known bugs of the detector, which tests switch on.
@@ -75,26 +79,31 @@ pub(crate) struct Detector {
     me: NodeId,
     /// Raft's `election_least`, the unit of all times.
     unit: Duration,
-    /// Tells this process's pings from those of earlier ones.
+    /// A random number that tells this process's pings from those of earlier ones.
     life: u64,
     own: Own,
-    /// Whether the driver has found a fault.
+    /// Whether the driver has found a fault. This or a damaged store makes the node *unfit* to
+    /// lead.
     has_driver_fault: bool,
     is_store_damaged: bool,
     peers: BTreeMap<NodeId, Peer>,
-    /// The heartbeats of the present or the last leader.
+    /// The heartbeats of the present or the last leader; `None` if that has sent no report, as when
+    /// this node leads.
     heartbeats: Option<Heartbeats>,
-    /// Rises with each election of this node that brings no leader.
+    /// A score that rises with each election of this node that brings no leader, and lengthens the
+    /// wait for the next.
     elections: LocalHealth,
-    /// Why this node has begun to look for a leader.
+    /// The cause that the notice of this node's next election will give. A new leader clears it.
     cause: Option<Cause>,
     handover: Handover,
     /// The members that are announced as away, and so should not lead.
     pub(crate) away: BTreeSet<NodeId>,
     timing: Timing,
-    /// The longest recent transit to the leader, and when it was seen.
+    /// The longest time that large messages have recently taken to the leader, and when it was
+    /// seen.
     longest_transit: Duration,
     longest_transit_at: Mono,
+    /// Whether this node is stalled while a majority without it is sound, as of the last review.
     sheds_clients: bool,
     next_review: Mono,
     notices: VecDeque<Notice>,
@@ -163,13 +172,13 @@ impl Detector {
         self.notices.push_back(notice);
     }
 
-    /// Notes the beginning of a step, at which a timer is `overdue`. Returns for how long the node
-    /// has stood still before it.
+    /// Notes the beginning of a step, at which a timer is late by `overdue`. Returns for how long
+    /// the node has stood still before it, as a paused process does.
     pub(crate) fn begin_step(&mut self, now: Mono, overdue: Duration) -> Duration {
         self.own.begin_step(now, overdue)
     }
 
-    /// Notes the end of a step, after which some write may wait for the disk.
+    /// Notes the end of a step. `is_unsynced` says that some write still waits for the disk.
     pub(crate) fn end_step(&mut self, now: Mono, is_unsynced: bool) {
         self.own.end_step(now, is_unsynced);
     }
@@ -204,7 +213,7 @@ impl Detector {
         }
     }
 
-    /// Follows a change of Raft's role. `former` is the leader that was known before it.
+    /// Notes that Raft has changed to `role`. `former` is the leader that was known before.
     pub(crate) fn follow_role(&mut self, now: Mono, raft: &Raft, (role, former): (Role, Option<NodeId>)) {
         if raft.leader().is_some() {
             self.elections = LocalHealth::new(ELECTION_SCORE_MAX);
@@ -261,6 +270,7 @@ impl Detector {
         self.review_leadership(cx.now, raft)
     }
 
+    /// Keeps a `Peer` for each other member, and notes which of them understand probes.
     fn follow_members(&mut self, raft: &Raft, fx: &impl Outlet) {
         let configuration = raft.configuration();
         self.peers.retain(|id, _| configuration.is_voter(*id) || configuration.learners.contains(id));
@@ -269,6 +279,7 @@ impl Detector {
         }
     }
 
+    /// Begins new statistics of heartbeats if the leader or its intervals have changed.
     fn follow_leader(&mut self, raft: &Raft) {
         let Some(leader) = raft.leader() else {
             // The gaps stay, in case the suspicion was false.
@@ -289,9 +300,11 @@ impl Detector {
         self.timing
     }
 
-    /// The time that a forwarded change may need, if the link to the leader takes `transit` now.
+    /// The time that a forwarded change may need until its entry is back, if large messages take
+    /// `transit` to the leader now.
     pub(crate) fn forwarding_time(&mut self, now: Mono, transit: Duration) -> Duration {
-        // A link is free again when a change has arrived, but its entry needs as long to return.
+        // `transit` falls as soon as a large change has arrived, but its entry needs as long to
+        // return. So a peak is remembered for twice its length.
         if transit >= self.longest_transit || now.since(self.longest_transit_at) > self.longest_transit * 2 {
             self.longest_transit = transit;
             self.longest_transit_at = now;
@@ -301,6 +314,7 @@ impl Detector {
         (self.longest_transit * 2 + self.timing.round_trip + self.timing.sync) * 2
     }
 
+    /// Computes Raft's times from the present measurements.
     fn estimate(&self, now: Mono, raft: &Raft) -> Timing {
         let mut timing = Timing::new(raft.config());
         let most = self.unit * ESTIMATE_ELECTIONS_MAX;
@@ -325,12 +339,15 @@ impl Detector {
             let needed = (timing.round_trip + timing.sync.max(own_sync).min(most)) * 2;
             timing.election = self.elections.scale(needed.max(self.unit));
         }
+        // A node that is unfit, or whose disk is much slower than the majority's, lets others stand
+        // first.
         let is_poor = self.own.is_unfit || own_sync > timing.sync * 2 + self.unit / 4;
         timing.reluctance = if is_poor { self.unit / 4 + timing.round_trip * 2 } else { Duration::ZERO };
 
         if let Some(heartbeats) = &self.heartbeats {
             let leader = self.peers.get(&heartbeats.leader);
-            // A member that knows that it is slow expects less of others, and they of it.
+            // A member that knows that it is slow waits longer for others, and they wait longer for
+            // it. So the worse score of this node and the leader counts.
             let mut health = self.own.health;
             let theirs = leader.and_then(Peer::last_report).map_or(0, |report| report.health);
             health.worsen(theirs.saturating_sub(health.score()));
@@ -355,5 +372,6 @@ fn voters_of(raft: &Raft) -> Voters<'_> {
 
 /// The time within which a majority is done, if each voter takes `time`.
 fn quickest_majority(voters: Voters<'_>, time: impl Fn(NodeId) -> Duration) -> Option<Duration> {
+    // `reached` finds the highest value that a majority has, so the order of times is reversed.
     voters.reached(|id| std::cmp::Reverse(time(id))).map(|reached| reached.0)
 }

@@ -42,7 +42,7 @@ pub enum Notice {
     },
     /// [`Node::sheds_clients`](crate::node::Node::sheds_clients) has become true.
     ShedsClients,
-    /// It has become false again.
+    /// [`Node::sheds_clients`](crate::node::Node::sheds_clients) has become false again.
     TakesClients,
 }
 
@@ -81,7 +81,7 @@ pub enum Cause {
 pub enum Motive {
     /// A sync of its log has taken this long.
     SlowDisk(Duration),
-    /// Its driver has [reported](crate::node::Node::set_unfit) a fault.
+    /// Its driver has [reported](crate::node::Node::set_unfit) a fault, or its store is damaged.
     Unfit,
     /// The successor would answer writes sooner.
     Slower {

@@ -1,4 +1,7 @@
 //! What a node knows about one peer: its answers to pings, its report, and its clock.
+//!
+//! A peer is *doubted* while a ping to it is overdue. Other members are then asked to ping it, and
+//! one that reaches it can serve for a detour (`probes.rs`). `unit` is the election timeout.
 
 use std::time::Duration;
 
@@ -29,11 +32,13 @@ pub struct Link {
 
 #[derive(Debug, Default)]
 pub(super) struct Peer {
-    /// Whether its program knows probes.
+    /// Whether its program can read probes.
     pub is_readable: bool,
+    /// Whether the connection to it has closed.
     pub is_down: bool,
-    /// When it was last pinged, and whether the next ping is due earlier than usual.
+    /// When it was last pinged.
     pub pinged: Option<Mono>,
+    /// Whether the next ping is due earlier than usual.
     pub is_hurried: bool,
     /// When the oldest ping without an answer was sent.
     pub unanswered: Option<Mono>,
@@ -49,7 +54,8 @@ pub(super) struct Peer {
     reported_at: Mono,
     clock: ClockFilter,
     clock_offset: Option<Offset>,
-    /// Whether the last answer has shown too large an offset. Only the first such one is reported.
+    /// Whether the last answer has shown too large an offset. Only the first of a series of such
+    /// answers causes a notice.
     pub is_clock_off: bool,
 }
 
@@ -102,21 +108,25 @@ impl Peer {
         self.is_hurried = true;
     }
 
-    /// Notes the answer to a ping. `is_queued` if large messages have delayed it.
+    /// Notes the answer to a ping, in which the peer's wall clock has shown `clock`. `is_queued`
+    /// says that large messages have delayed the ping or the answer.
     pub fn answered(&mut self, cx: &Context<'_>, round_trip: Duration, clock: Duration, is_queued: bool) {
         self.end_doubt();
-        // A queue can only have added to it, so a shorter one always counts.
+        // A delayed round trip is too long, so it counts only if it is shorter than the known one.
         if !is_queued || self.round_trip.is_some_and(|earlier| round_trip < earlier) {
             self.round_trip = Some(round_trip);
         }
 
-        // The origin follows from the monotonic clock, so a step of the wall clock does no harm.
+        // These are the four times of NTP's exchange. The time of sending, `origin`, is computed
+        // from the round trip on the monotonic clock, so a step of the wall clock in between does
+        // no harm.
         let destination = Timestamp::since_epoch(cx.wall.since_epoch);
         let origin = Timestamp::since_epoch(cx.wall.since_epoch.saturating_sub(round_trip));
         let receive = Timestamp::since_epoch(clock);
         let exchange = Exchange { origin, receive, transmit: receive, destination };
         let offset = exchange.offset();
         let config = ntp::Config::default();
+        // After one of the clocks has jumped, the filter's earlier samples are of no use.
         let is_step = |known: Offset| (offset - known).magnitude() > round_trip + config.step_threshold;
         if self.clock_offset.is_some_and(is_step) {
             self.clock.clear();

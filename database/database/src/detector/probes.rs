@@ -1,8 +1,9 @@
 //! Pings between members, direct and through others (SWIM, section 3.1).
 //!
-//! A leader pings each member once in an election timeout, beside a heartbeat. Other pairs ping
-//! less often, unless something is in doubt. A member that does not answer is pinged through
-//! others. If it answers these and still not the direct ping, the link is at fault.
+//! A leader pings each member once in an election timeout (`unit`), beside a heartbeat. Other pairs
+//! ping less often, unless something is in doubt. A member that does not answer is pinged through
+//! others, the *helpers*. If it answers these and still not the direct ping, the link is at fault,
+//! and the driver is asked for a detour.
 
 use std::time::Duration;
 
@@ -26,11 +27,13 @@ pub(crate) trait Outlet {
     fn choose_helper(&mut self, helpers: u32) -> u32;
 }
 
-/// The election timeouts between two pings of a member that does not lead.
+/// The election timeouts that a member which does not lead waits between two pings to one peer.
 pub(super) const FOLLOWER_ELECTIONS: u32 = 4;
-/// In a larger cluster such a member sends this many pings in an election timeout.
+/// In a large cluster such a member waits longer, so that it sends only about this many pings in an
+/// election timeout.
 const FOLLOWER_PINGS_MAX: u32 = 4;
-/// The members that are asked to ping another: all of a cluster of five.
+/// The most helpers that are asked to ping a member. In a cluster of five, these are all the
+/// others.
 const HELPERS_MAX: usize = 3;
 /// The election timeouts before a detour is requested again.
 const DETOUR_ELECTIONS: u32 = 2;
@@ -47,7 +50,8 @@ pub enum Probe {
         stamp: Stamp,
         /// The sender's state.
         report: Report,
-        /// The sender compares the members, so the receiver should measure its links again.
+        /// The sender is a leader that considers handing over to a faster member, so the receiver
+        /// should measure its links again.
         compares: bool,
     },
     /// The answer to a ping.
@@ -61,13 +65,14 @@ pub enum Probe {
         /// How long its large messages take to the receiver.
         transit: Duration,
     },
-    /// Asks the receiver to ping this member for the sender.
+    /// Asks the receiver to ping the named member for the sender. This variant and the next three
+    /// are the four legs of an indirect ping.
     PingRequest(NodeId),
-    /// A ping on behalf of this member.
+    /// A ping on behalf of the named member.
     IndirectPing(NodeId),
-    /// The answer to a ping on behalf of this member.
+    /// The answer to a ping on behalf of the named member.
     IndirectAck(NodeId),
-    /// This member has answered the ping that the receiver requested.
+    /// The named member has answered the ping that the receiver requested.
     Reached(NodeId),
 }
 
@@ -107,7 +112,9 @@ impl Detector {
             let peer = &self.peers[&id];
             let interval = if is_urgent || peer.is_hurried { unit / 4 } else { usual };
             if !peer.is_readable {
-                // The program of a peer that was never connected is not known, but others know it.
+                // This peer cannot be pinged, because its program is too old or not known. While it
+                // is disconnected, it counts as not answering, because helpers may know its program
+                // and reach it.
                 let is_connected = fx.peers().is_connected(id);
                 let peer = self.peer(id);
                 peer.unanswered = if is_connected { None } else { peer.unanswered.or(Some(now)) };
@@ -125,10 +132,13 @@ impl Detector {
         }
     }
 
+    /// Requests a detour if a helper has reached `target`. Otherwise it asks the helpers, about
+    /// once in the usual `interval` of pings.
     fn look_for_detour(&mut self, now: Mono, target: NodeId, interval: Duration, fx: &mut impl Outlet) {
         let unit = self.unit;
         let peer = self.peer(target);
-        // A member that was paused answers all pings at once, in any order.
+        // A member that was paused answers all pings at once, in any order. So the direct answer
+        // gets a moment to follow that of the helper.
         if let Some(Relay { via, .. }) = peer.helper.take_if(|helper| now.since(helper.at) >= unit / 10) {
             if peer.detour.is_none_or(|last| now.since(last.at) >= unit * DETOUR_ELECTIONS) {
                 peer.detour = Some(Relay { via, at: now });
@@ -183,7 +193,8 @@ impl Detector {
                 let Some(round_trip) = now.since_start().checked_sub(stamp.sent) else { return };
                 let Some(peer) = self.peers.get_mut(&from) else { return };
 
-                // A queue of large messages goes away with them, or moves with the leader.
+                // The time in a queue of large messages says nothing about the link. Such a queue
+                // goes away with its messages, or moves with the leadership.
                 let is_queued = transit.max(cx.credit.transit(from)) > round_trip * 2 + self.unit / 10;
                 peer.answered(cx, round_trip, clock, is_queued);
                 peer.note_report(now, report);

@@ -12,8 +12,9 @@ pub struct Report {
     /// The time that it would add to each write as the leader, beside the syncs. `None` if it does
     /// not reach a majority.
     pub(super) delay: Option<Duration>,
+    /// Whether its syncs take very long, its store is damaged, or its driver has found a fault.
     pub(super) is_stalled: bool,
-    /// Its score of local health.
+    /// Its score of local health, which is 0 at best and rises when its timers fire late.
     pub(super) health: u32,
     /// The intervals of its heartbeats when it leads: under load, and at rest.
     pub(super) heartbeat: Duration,

@@ -1,6 +1,8 @@
 //! What an operator can do when too few members have all their data to elect a leader.
 //!
-//! Every member derives it from the same standings, so all give the same advice.
+//! Every member derives it from the same [`Standing`]s, which the members tell each other about
+//! themselves, so all give the same advice. The last resort is to force the member with the newest
+//! log.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +19,7 @@ use super::{Condition, PeerData, Standing};
 pub struct Advice {
     /// The voters that have lost data.
     pub lost: BTreeSet<NodeId>,
-    /// The members that have also committed entries since.
+    /// The members that have lost data, and have committed entries since.
     pub diverged: BTreeSet<NodeId>,
     /// The voters that have not been heard. They may have newer data, or complete a majority.
     pub unheard: BTreeSet<NodeId>,
@@ -34,7 +36,8 @@ pub struct Advice {
 pub fn advice(heard: &BTreeMap<NodeId, Option<Standing>>) -> Option<Advice> {
     let standings: BTreeMap<NodeId, &Standing> =
         heard.iter().filter_map(|(id, standing)| Some((*id, standing.as_ref()?))).collect();
-    // The voters are those that the member with the newest log knows.
+    // The voters are those that the member with the newest log knows. The log of a diverged member
+    // is of another history, and ranks below all others.
     let (_, Standing { voters, .. }) = standings.iter().max_by_key(|(id, standing)| {
         let is_of_cluster = standing.condition != Condition::Diverged;
         let is_sound = standing.condition == Condition::Sound;

@@ -15,7 +15,8 @@
 //!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
-//! The same function decides about a start and chooses the member for the [advice](super::advice).
+//! A diverged member has committed entries since it lost data. [`check_force`] decides about a
+//! start, and also chooses the member for the [advice](super::advice), so the two agree.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -55,21 +56,24 @@ pub enum Objection {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LogRank {
     has_entries: bool,
+    /// False for a diverged member, whose entries are of another history.
     is_of_cluster: bool,
     last: EntryId,
 }
 
 impl LogRank {
+    /// Returns `None` if the member has not told where its log ends.
     fn of(member: &PeerData) -> Option<LogRank> {
         let last = member.last?;
         Some(LogRank { has_entries: last.index.0 > 0, is_of_cluster: !member.is_diverged, last })
     }
 }
 
-/// Checks whether the member `me` may be forced beside the `peers` that answer.
+/// Checks whether the member `me`, with the data `own`, may be forced beside the `peers` that
+/// answer.
 ///
 /// # Errors
-/// [`Objection`].
+/// The first [`Objection`] that applies.
 pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> Result<(), Objection> {
     assert!(!peers.contains_key(&me), "expected only the peers of {me}, found itself among them");
     if let Some((id, _)) = peers.iter().find(|(_, peer)| peer.has_leader) {
@@ -96,7 +100,8 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     if let Some(newest) = newest_of(peers)
         && LogRank::of(&peers[&newest]) > Some(rank)
     {
-        // An older copy may have gone on with another history, or may still be ahead in this one.
+        // That peer may run on an older copy of its directory, without knowing it. Its log may then
+        // be of another history, or may really be ahead in this one.
         if unnoticed_loss(newest, &peers[&newest], own).is_some() {
             return Err(Objection::UnnoticedLoss(newest));
         }
@@ -113,8 +118,8 @@ pub fn check_force(me: NodeId, own: &PeerData, peers: &BTreeMap<NodeId, PeerData
     }
 }
 
-/// The `peers`, of which those count as diverged that have entries in another directory than the
-/// member with the data `own` has seen them with.
+/// A copy of the `peers`, corrected by what the member with the data `own` has seen of them. A peer
+/// counts as diverged if it has entries, and runs on another directory than it was seen with.
 pub fn as_known_to(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> BTreeMap<NodeId, PeerData> {
     let mut peers = peers.clone();
     for (id, peer) in &mut peers {
@@ -126,7 +131,8 @@ pub fn as_known_to(own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> BTreeM
     peers
 }
 
-/// The loss that a `member` would learn of in a handshake with a `witness`.
+/// The loss that `member`, whose id is `id`, would learn of in a handshake with another member, the
+/// `witness`. `None` if there is none, or if one of the two has not told its lives.
 fn unnoticed_loss(id: NodeId, member: &PeerData, witness: &PeerData) -> Option<Mismatch> {
     // The sightings of a diverged member may be of members that have diverged with it.
     if member.is_recovering || witness.is_diverged {
@@ -151,7 +157,8 @@ fn newest_of(members: &BTreeMap<NodeId, PeerData>) -> Option<NodeId> {
     members.iter().max_by_key(|(id, member)| precedence(**id, member)).map(|(id, _)| *id)
 }
 
-/// A total order of members: by their logs, then a sound one before a recovering one, then by id.
+/// A key by which the best member to force is the greatest: the newest log wins, then a sound
+/// member over a recovering one, and then the lowest id.
 fn precedence(id: NodeId, member: &PeerData) -> impl Ord + use<> {
     (LogRank::of(member), !member.is_recovering, Reverse(id))
 }
@@ -165,9 +172,12 @@ fn can_elect(peers: &BTreeMap<NodeId, PeerData>) -> bool {
     voters.iter().filter(|voter| voting.contains_key(voter)).count() > voters.len() / 2
 }
 
-/// A peer does not tell its log while it reads that for a forced start, or if it runs a version
+/// Whether a peer that does not tell where its log ends is an obstacle.
+///
+/// A peer does not tell that while it reads its log for a forced start, or if it runs a version
 /// before 0.1.5. Such a version is no obstacle if it has lost its data. Nor is it one in a divided
-/// keyspace, where it must run, and where the forced member checks its committed entries.
+/// keyspace (`survivor`), where it must run, and where the forced member checks its committed
+/// entries.
 fn may_hide_newer_log(peer: &PeerData) -> bool {
     let is_checked_otherwise = peer.is_recovering || peer.survivor.is_some();
     peer.last.is_none() && (peer.is_forcing || !is_checked_otherwise)

@@ -1,8 +1,9 @@
 //! The evidence of lost data between members that have not met since the loss.
 //!
-//! A member learns of its loss in a handshake. One that is being forced makes none, and its log may
-//! be of a cluster that two empty disks have founded. So the members compare the same facts before
-//! they compare their logs.
+//! A member learns of its loss in the handshake of a connection. A member that is being forced
+//! makes no handshakes, and its log may be of a cluster that two members on empty disks have
+//! founded. So before `forcing.rs` compares the members' logs, it checks their [`Lineage`]s, which
+//! have the facts that a handshake would show.
 
 use synod_machine::NodeId;
 
@@ -35,13 +36,15 @@ impl Lineage {
         Lineage::from_bytes(bytes.into())
     }
 
-    /// How the member `id` with this lineage differs from the one that `witness` has seen, unless
-    /// it has recovered since.
+    /// How the member `id`, which has this lineage, differs from what the member with the lineage
+    /// `witness` has seen of it. `None` if it does not differ, or has recovered since.
     pub(super) fn loss_known_to(&self, id: NodeId, witness: &Lineage) -> Option<Mismatch> {
         let seen = witness.incarnations.seen.get(&id).copied().unwrap_or_default();
         if self.incarnations.own > seen {
             return None;
         }
+        // Only the directory and the lives of `own` are checked, so its peer and its count of
+        // records do not matter.
         let own = self.lives.credentials(id, None, 0);
         own.check(&witness.lives.credentials(id, None, 0)).err()
     }

@@ -8,6 +8,10 @@
 //! boot number and the entries that the store lacks. If the records behind the last damage and the
 //! note have all of these, the member goes on with its vote. Otherwise it goes on with a log that
 //! it once had, as a [recovering](super::Condition::Recovering) member.
+//!
+//! The *base* of a log is the point after which its entries begin. A *run* is a sequence of intact
+//! records without a gap. Damage cuts a log into several runs, and [`LogEvidence::judge`] builds
+//! the new log from one of them.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +25,8 @@ use crate::metadata::{META_HELD, META_POINT, decode_point};
 use crate::node::{Node, Write};
 use crate::repair::remnant::Remnant;
 
-/// How far a log has reached. All but `records` and `durable` may include writes that were not
-/// durable yet.
+/// How far a log had reached when the note was taken. The fields other than `records` and `durable`
+/// may include writes that were not durable yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogNote {
@@ -65,7 +69,7 @@ impl Codec for LogNote {
 pub struct FoundLog {
     /// The sound writes, oldest first.
     pub writes: Vec<Write>,
-    /// The number of each one's record, from 1.
+    /// For each of the `writes`, the number of its record, from 1. A gap shows damaged records.
     pub numbers: Vec<u64>,
     /// The number of the last record; `None` if the end is damaged.
     pub records: Option<u64>,
@@ -85,8 +89,9 @@ pub struct LogEvidence {
     pub stopped_at: Option<u64>,
     /// The store's last entry.
     pub applied: SnapshotMeta,
-    /// The beginning of every log.
+    /// The base of a log that was never compacted: index 0, with the founders.
     origin: SnapshotMeta,
+    /// Whether the keyspace is divided.
     is_divided: bool,
 }
 
@@ -120,7 +125,8 @@ pub struct NewLog {
 }
 
 impl NewLog {
-    /// Takes the boot number, the vote and the count of records from a fuller reading of the log.
+    /// Takes the boot number, the vote and the count of records from the result of a reading that
+    /// has found more of the log.
     pub fn take_votes_of(&mut self, fuller: &NewLog) {
         self.writes[..2].clone_from_slice(&fuller.writes[..2]);
         self.after = self.after.max(fuller.after);
@@ -132,7 +138,7 @@ impl LogNote {
     pub fn of(node: &Node, records: u64) -> LogNote {
         let raft = node.raft();
         let log = raft.log();
-        // The base counts as durable before its own write is.
+        // Raft counts the base as durable before its record is, so only a later entry is evidence.
         let durable = match log.term(log.durable()) {
             Some(term) if log.durable() > log.base().index => EntryId { term, index: log.durable() },
             _ => EntryId::default(),
@@ -155,7 +161,8 @@ impl FoundLog {
         self.writes.push(write);
     }
 
-    /// The runs of records without a gap. The last one reaches the end, if that is known.
+    /// The runs, oldest first. If the end of the log is known, the last run reaches it, and may be
+    /// empty for that.
     fn runs(&self) -> Vec<Run<'_>> {
         let mut runs = Vec::new();
         let mut rest = &self.writes[..];
@@ -212,8 +219,10 @@ impl LogEvidence {
 
         let noted = self.note.map_or(0, |note| note.records);
         let last_found = found.records.or(found.numbers.last().copied()).unwrap_or(0);
+        // This is the number of the last record that is known to have been written.
         let after = noted.max(last_found);
         let has_end = found.records == Some(after);
+        // The log is sound if it is a single run that lacks nothing at either end.
         if has_end
             && !found.is_damaged
             && let [run] = &runs[..]
@@ -223,11 +232,13 @@ impl LogEvidence {
             return LogVerdict::Sound;
         }
 
-        // After an orderly stop the note is of the very end.
+        // After an orderly stop, the note describes the very end of the log. It can then stand in
+        // for lost last records, as an empty run.
         let is_noted_to_end = self.note.is_some() && self.stopped_at == Some(noted) && noted == after;
         if !has_end && is_noted_to_end && found.numbers.last() != Some(&after) {
             runs.push(Run::of(after, &[]));
         }
+        // The damage does not matter if the last run has all that a start needs.
         if (has_end || is_noted_to_end)
             && let Some(last) = runs.last()
             && self.replaces_all_before(last)
@@ -236,6 +247,9 @@ impl LogEvidence {
             return LogVerdict::Whole(self.new_log(after, &runs, log));
         }
 
+        // Something may be lost. The member takes the usable log that reaches furthest, or else an
+        // empty one. In a divided keyspace an empty log begins at the origin, because other
+        // replicas may need old entries.
         let newest = runs.iter().filter_map(|run| self.log_of(run)).max_by_key(UsableLog::last);
         let base = if self.is_divided { &self.origin } else { &self.applied };
         let log = newest.unwrap_or(UsableLog { base, entries: &[] });
@@ -247,7 +261,8 @@ impl LogEvidence {
         let runs = found.runs();
         let note = self.note?;
         let end = runs.last()?;
-        // Only the note knows what was in the missing records.
+        // Only the note knows what was in the missing records. So it must have been taken after the
+        // last gap, and the log must reach at least as far as the note.
         let is_note_in_end = found.records >= Some(note.records) && note.records >= end.after;
         if !is_note_in_end {
             return None;
@@ -257,7 +272,9 @@ impl LogEvidence {
         Some(Remnant::new(last, entries.collect()))
     }
 
-    /// Whether a run and the note have the vote, the boot number and the end of the entries.
+    /// Whether the records before a run are not needed, because the run and the note have the vote
+    /// and the boot number, and show where the entries end. A note counts only if it is at least as
+    /// new as those records.
     fn replaces_all_before(&self, run: &Run<'_>) -> bool {
         match self.note.filter(|note| note.records >= run.after) {
             Some(note) => run.sets_end || note.last.index <= self.applied.index,
@@ -265,7 +282,8 @@ impl LogEvidence {
         }
     }
 
-    /// The base and the entries that a run leaves, if they lack nothing that the store needs.
+    /// The log that a run leaves; `None` if its entries cannot be joined to its base or to the
+    /// store's last entry.
     fn log_of<'a>(&'a self, run: &'a Run<'a>) -> Option<UsableLog<'a>> {
         // A base alone says nothing about the entries after it.
         if let Some(base) = run.fitting_base()
@@ -282,7 +300,9 @@ impl LogEvidence {
         let committed = self.committed;
         let applied_count = run.entries.partition_point(|entry| entry.index <= applied.index);
         let (before, entries) = run.entries.split_at(applied_count);
-        // Entries that are not committed may continue another history than the store's.
+        // The store's last entry becomes the base. Entries that are not committed may continue
+        // another history than the store's. So the run must go on in that entry's term, have that
+        // entry itself, or have a later one that is known to be committed.
         let is_committed = |entry: &&Entry| entry.term == committed.term && entry.index <= committed.index;
         let follows = |first: &&Entry| {
             first.index == applied.index.next()
@@ -293,6 +313,8 @@ impl LogEvidence {
         entries.first().is_none_or(follows).then_some(UsableLog { base: &self.applied, entries })
     }
 
+    /// The records that replace the log: the highest boot number and the latest vote of all `runs`
+    /// and the note, and then `log`. `after` is as in `NewLog`.
     fn new_log(&self, after: u64, runs: &[Run<'_>], log: UsableLog<'_>) -> NewLog {
         let note = self.note.unwrap_or_default();
         let (term, vote) = runs.iter().filter_map(|run| run.vote).fold((note.term, note.vote), Ord::max);
@@ -339,7 +361,8 @@ struct Run<'a> {
     boot: Option<u64>,
     base: Option<&'a SnapshotMeta>,
     entries: Vec<&'a Entry>,
-    /// Whether no entry of an earlier record can follow its own.
+    /// Whether it shows where the log's entries end. An append or a reset does, because it drops
+    /// all later entries of earlier records.
     sets_end: bool,
 }
 
@@ -375,16 +398,19 @@ impl<'a> Run<'a> {
         self.base.filter(|base| self.entries.first().is_none_or(|first| first.index == base.index.next()))
     }
 
-    /// Whether it has only a base, and that lies before an entry that was `durable`. The records
-    /// that follow a compaction look like a whole log, although earlier ones have its entries.
+    /// Whether it has a base but no append or reset, although a later entry than that base was
+    /// `durable`. The records that follow a compaction look like a whole log, but the entries after
+    /// their base are in earlier records, which are then missing.
     fn lacks(&self, durable: EntryId) -> bool {
         !self.sets_end && self.base.is_some_and(|base| base.last_included() < durable)
     }
 
-    /// Whether no records are missing before it. A node forgets none until it has written its
-    /// base, its vote and its boot number again.
+    /// Whether no records that a start needs are missing before it, at a store that has `applied`
+    /// this entry. A node forgets old records only after it has written its base, its vote and its
+    /// boot number again.
     fn is_whole_log(&self, applied: Index) -> bool {
         match self.after {
+            // No record precedes it. But a store that has applied entries cannot have an empty log.
             0 => applied == Index(0) || self.vote.is_some() || self.boot.is_some() || self.sets_end,
             _ => self.fitting_base().is_some() && self.vote.is_some() && self.boot.is_some(),
         }

@@ -9,7 +9,8 @@
 //! 2. Peers admit a recovering member, and keep their sightings of it. So its own directory is
 //!    still welcome if it was only not mounted.
 //! 3. A member that has recovered is a new *incarnation*, numbered by the index of its barrier.
-//!    That makes up for all sightings of earlier incarnations, also at peers that were away.
+//!    Sightings of its earlier incarnations no longer count against it, also at peers that were
+//!    away.
 //! 4. A member that has committed entries since its loss is *diverged*: its log may have other
 //!    entries under the same index and term. It talks to nobody. When a peer that knows of the loss
 //!    has a leader, it sets its directory aside and recovers in a new one.
@@ -23,6 +24,10 @@
 //!
 //! Without a majority of sound members nothing can recover. Then [`advice`] tells the operator what
 //! to do, and a forced start overrules the guard, if [`check_force`] permits it.
+//!
+//! A *sighting* is the furthest state in which a member has seen a peer. The driver keeps one
+//! [`Guard`]. In the handshake of each connection it sends [`Guard::greet`], and acts on the
+//! [`Verdict`] of [`Guard::meet`].
 
 mod advice;
 mod forcing;
@@ -110,7 +115,7 @@ pub struct Greeting {
     pub roster: Roster,
     /// `None` from a version that cannot recover.
     pub standing: Option<Standing>,
-    /// The receiver's incarnation in the sender's sighting of it.
+    /// The receiver's incarnation when the sender last saw it.
     seen: Index,
 }
 
@@ -118,7 +123,7 @@ pub struct Greeting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// The two may exchange messages, once the guard is durable.
+    /// The two may exchange messages, once the driver has saved the guard's new sighting.
     Admit,
     /// The peer has lost data, and will learn it from this handshake.
     PeerHasLost(Mismatch),
@@ -142,16 +147,20 @@ pub struct Guard {
     pub condition: Condition,
     /// Its own incarnation, and those in its sightings.
     pub incarnations: Incarnations,
-    /// The peers that know this member with another directory, in its present life.
+    /// The peers that have said, in this life, that they know this member with another directory.
+    /// Only a restored member collects them.
     accusers: BTreeSet<NodeId>,
-    /// It has learned of its loss in its present life.
+    /// It has learned of its loss, or has restored its log, in its present life. So it admits no
+    /// peer until it has started again.
     must_restart: bool,
 }
 
 /// The incarnations that a member knows. The driver keeps them on disk with the [`Lives`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Incarnations {
+    /// The barrier of this member's last recovery; 0 if there was none.
     own: Index,
+    /// The newest incarnation in which each peer was seen.
     seen: BTreeMap<NodeId, Index>,
 }
 
@@ -192,7 +201,8 @@ impl Guard {
         Standing { condition: self.condition, incarnation: self.incarnations.own, last, has_leader, voters }
     }
 
-    /// The greeting for a peer. `published` is the directory that the log names for it.
+    /// The greeting for a peer. `published` is the id of the directory that the peer has published
+    /// through the log.
     pub fn greet(
         &self,
         peer: NodeId,
@@ -208,7 +218,8 @@ impl Guard {
         }
     }
 
-    /// Judges a peer's greeting in both directions, and records what it shows.
+    /// Judges from a peer's greeting whether either member has lost data, and records what it
+    /// shows. `published` is as in [`Guard::greet`].
     pub fn meet(
         &mut self,
         (me, peer): (NodeId, NodeId),
@@ -218,20 +229,22 @@ impl Guard {
     ) -> Verdict {
         let standing = theirs.standing.clone().unwrap_or_default();
         let ours = self.lives.credentials(peer, published, situation.records);
-        // A recovery makes up for the sightings of all earlier incarnations.
+        // The peer's sighting does not count if this member has recovered since.
         let has_recovered = self.incarnations.own > theirs.seen;
         let own_loss = if has_recovered { None } else { ours.check_own(&theirs.credentials).err() };
 
         let peer_mismatch = theirs.credentials.check(&ours).err();
         let is_peer_sound = standing.condition == Condition::Sound;
+        // A peer that knows of its loss, or has recovered since the sighting, may differ from it.
         let is_peer_excused = !is_peer_sound || standing.incarnation > self.seen_incarnation(peer);
         let peer_loss = if is_peer_excused { None } else { peer_mismatch };
-        // A leftover's condition and incarnation are of its own cluster, and excuse nothing here.
+        // Each knows the other with another directory, so one is left over from another cluster
+        // (rule 5). Its condition and incarnation are of that cluster, and excuse nothing here.
         let are_strangers =
             own_loss == Some(Mismatch::OtherDirectory) && peer_mismatch == Some(Mismatch::OtherDirectory);
 
         if self.must_restart {
-            // Its node still acts as a sound one.
+            // Until the restart, the node still acts on its former condition.
             return Verdict::Wait;
         }
         if standing.condition == Condition::Diverged {
@@ -248,6 +261,7 @@ impl Guard {
             (Condition::Diverged, ..) => Verdict::Wait,
             (Condition::Sound, Some(_), _) if peer_loss.is_some() || are_strangers => Verdict::Foreign,
             (Condition::Sound, Some(loss), _) => match self.accused((me, peer), loss, situation) {
+                // `accused` has just found this member diverged, so rule 4 applies at once.
                 Verdict::Recover(_) if self.condition == Condition::Diverged && knows_leader => {
                     Verdict::SetAside(loss)
                 }
@@ -275,13 +289,16 @@ impl Guard {
         let is_other = loss == Mismatch::OtherDirectory;
         if is_other && situation.is_restored {
             // The operator has made this directory on purpose, and may have missed an old member.
+            // So the accusers count as leftovers while the other voters are a majority.
             self.accusers.insert(peer);
             if voters.difference(&self.accusers).count() > voters.len() / 2 {
                 return Verdict::Foreign;
             }
         }
 
-        // A single voter commits at once in each life, and all that another directory has is new.
+        // The member has diverged if it has committed entries since its loss. A single voter
+        // commits at once in each life. In another directory, every committed entry has come after
+        // the loss.
         let has_diverged =
             voters.iter().eq([&me]) || committed > committed_at_start || (is_other && *committed > Index(0));
         self.condition = if has_diverged { Condition::Diverged } else { Condition::Recovering };
@@ -321,7 +338,8 @@ impl Guard {
     }
 }
 
-/// Versions that cannot recover send and read only the first two parts. Later ones may append more.
+/// Versions that cannot recover send and read only the credentials and the roster. Later versions
+/// may append more.
 impl Codec for Greeting {
     fn encode(&self, out: &mut impl BufMut) {
         self.credentials.encode(out);

@@ -12,7 +12,7 @@ use super::Lineage;
 use crate::Survivor;
 use crate::shard_map::SpanSet;
 
-/// What a peer reports about its own data.
+/// What a peer reports about its own data. The check of a forced start (`forcing.rs`) uses it too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerData {
@@ -24,7 +24,7 @@ pub struct PeerData {
     pub has_damage: bool,
     /// The voters, as it knows them.
     pub voters: BTreeSet<NodeId>,
-    /// Its state, if the keyspace is divided.
+    /// Its position in the log and the keys that it holds; `None` while the keyspace is undivided.
     pub survivor: Option<Survivor>,
     /// The last entry of its log. Versions before 0.1.5 do not tell it.
     pub last: Option<EntryId>,
@@ -44,19 +44,19 @@ pub struct PeerData {
 pub enum StillNeeded {
     /// The peers that have a leader and all their data are no majority of the voters.
     NoMajority,
-    /// No peer without damage holds some of the keys, and this one has damage.
+    /// Some keys are held by no peer without damage, and the named peer has damage.
     Damaged(NodeId),
-    /// None of the peers that have a leader holds some of the keys.
+    /// Some keys are held by none of the peers that have a leader.
     LastHolder,
 }
 
-/// Checks the reports of the `peers` that answer.
+/// Checks that the `peers` that answer have a leader and all keys without this member.
 ///
 /// # Errors
 /// [`StillNeeded`].
 pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded> {
     let is_sound = |peer: &&PeerData| peer.has_leader && !peer.is_recovering;
-    // One peer is not enough: its leader may be this member, a moment ago.
+    // That one peer knows a leader is not enough: it may mean this member, which led a moment ago.
     let has_majority = |peer: &PeerData| {
         let sound_voters = peer.voters.iter().filter_map(|voter| peers.get(voter)).filter(is_sound);
         sound_voters.count() > peer.voters.len() / 2
@@ -73,7 +73,9 @@ pub fn check_spare(peers: &BTreeMap<NodeId, PeerData>) -> Result<(), StillNeeded
     for peer in sound().filter(|peer| !peer.has_damage) {
         match &peer.survivor {
             Some(survivor) => missing = missing.without(&survivor.held),
+            // This peer has not told which keys it holds.
             None if is_divided => {}
+            // In an undivided keyspace, one peer has all keys.
             None => return Ok(()),
         }
     }

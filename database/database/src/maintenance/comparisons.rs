@@ -1,4 +1,8 @@
 //! When the replicas are compared, and a member's hashes for a comparison.
+//!
+//! A comparison begins with an entry of the log. Each member then hashes its keys as of that entry,
+//! and proposes the result (`cluster.rs`). The leader begins *regular* comparisons at an interval.
+//! Events that can make replicas differ cause one *out of turn*.
 
 use std::time::Duration;
 
@@ -23,9 +27,12 @@ const FIRST_COMPARISON_AFTER: Duration = Duration::from_secs(24 * 3600);
 /// The hashing of a member's keys as of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashJob {
+    /// The entry that has requested the comparison, with the newest and the compacted revision at
+    /// that entry.
     at: Index,
     revision: Revision,
     compacted: Revision,
+    /// A known bug, switched on by tests.
     ignores_compaction: bool,
 }
 
@@ -33,6 +40,7 @@ pub struct HashJob {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hashes {
     at: Index,
+    /// The proposal that reports the hashes.
     command: Command,
 }
 
@@ -70,8 +78,8 @@ struct Seen {
 }
 
 impl HashJob {
-    /// Hashes the keys of a view that has the comparison. `None` if history was compacted since, or
-    /// the store cannot be read.
+    /// Hashes the keys of a view in which the comparison's entry is applied. `None` if history was
+    /// compacted since, or the store cannot be read.
     pub fn run<S: Reader>(self, view: &View<S>) -> Option<Hashes> {
         let HashJob { at, revision, compacted, ignores_compaction } = self;
         if view.compacted() != compacted && !ignores_compaction {
@@ -82,6 +90,8 @@ impl HashJob {
             return Some(Hashes { at, command: propose(MemberChange::Compared { at, hash }) });
         };
 
+        // The keyspace is divided. The member hashes each shard that it holds with all the history
+        // that is compared.
         let comparison = ShardComparison::of(view, at).ok()??;
         let has_history = |span: &Span| view.oldest_revision(span).is_ok_and(|oldest| oldest <= compacted);
         let own = comparison.spans().filter(|(_, span)| held.covers(span) && has_history(span));
@@ -97,6 +107,7 @@ impl Comparisons {
         Comparisons {
             compared_at: now,
             wanted_since: None,
+            // An empty store has revision 1.
             had_keys: Some(usage.revision > 1),
             seen: Seen::of(facts),
             hashed: None,
@@ -107,7 +118,8 @@ impl Comparisons {
         }
     }
 
-    /// The hashes that were sent last are in the log.
+    /// Notes that the hashes that were sent last are in the log. Those of a newer job stay
+    /// unreported.
     pub fn reported(&mut self) {
         if self.unreported.as_ref().is_some_and(|hashes| Some(hashes.at) == self.sent) {
             self.unreported = None;
@@ -144,7 +156,8 @@ impl Maintenance {
         if is_regular {
             comparisons.compared_at = now;
         }
-        // The request is repeated until a comparison begins: a member may not have sent its level.
+        // The request is repeated until a comparison begins, because it is refused while some
+        // member has not told its format level.
         let is_wanted =
             comparisons.wanted_since.is_some_and(|since| now.since(since) >= config.compare_soon_after);
         if is_wanted {
@@ -154,7 +167,7 @@ impl Maintenance {
             requests.send(Purpose::Compare, propose(MemberChange::Compare));
         }
 
-        // A longer interval may be beyond the clock.
+        // The wait is capped at a day, because a huge interval could overflow the clock.
         requests.wake_at(now + (every - now.since(comparisons.compared_at)).min(FIRST_COMPARISON_AFTER));
         if let Some(since) = comparisons.wanted_since {
             requests.wake_at(since + config.compare_soon_after);
@@ -169,12 +182,18 @@ impl Maintenance {
             comparisons.wanted_since = None;
         }
 
+        // The start of an upgraded member must not cause the cluster's first comparison, after
+        // which it could not go back to its older version.
         let may_be_first = facts.cluster.level >= Level::ALARMS || !self.config.is_upgraded;
-        // A founder may have applied the first writes of clients by now, which need no comparison.
+        // A member that has joined later, so that there is a list of members, has copied its keys.
+        // A founder that started empty may have applied the first writes of clients by now, but
+        // these need no comparison.
         let has_joined_keys = facts.list.is_some() && usage.revision > 1;
+        // The start is judged once, when the member has caught up.
         let had_keys = if self.has_caught_up { comparisons.had_keys.take() } else { None };
         let has_started = may_be_first && had_keys.is_some_and(|had_keys| had_keys || has_joined_keys);
 
+        // A change of the members counts when consensus has reached the configuration of the list.
         let has_new_members = before.configuration != facts.configuration
             && facts.list.as_ref().is_none_or(|list| list.configuration() == facts.configuration);
         let has_moved = before.is_moving && !comparisons.seen.is_moving;

@@ -19,10 +19,14 @@ pub struct Facts {
     pub(super) me: NodeId,
     pub(super) quota: Quota,
     pub(super) cluster: ClusterState,
+    /// The list of members; `None` if they have not changed since the cluster was founded.
     pub(super) list: Option<MemberList>,
+    /// The configuration of consensus at the last applied entry.
     pub(super) configuration: Configuration,
     pub(super) map: ShardMap,
+    /// Whether a change that this member proposed before its start can still take effect.
     pub(super) admits_old_changes: bool,
+    /// A number that changes whenever `list` or `configuration` may have changed.
     members_changed: u64,
 }
 
@@ -59,8 +63,8 @@ impl Facts {
         self.has_alarm(self.me, AlarmKind::Corrupt)
     }
 
-    /// Whether it ends watch streams too, whose events may be wrong. A member that is alone keeps
-    /// them, as in etcd: it applies no changes.
+    /// Whether it also ends watch streams, whose events may be wrong. A corrupt member that is
+    /// alone keeps them, as in etcd, because it applies no changes.
     pub fn refuses_watches(&self) -> bool {
         self.refuses_reads() && !self.is_alone()
     }
@@ -90,6 +94,7 @@ impl Facts {
         self.list.as_ref().map_or_else(|| self.configuration.voters.clone(), |list| list.voters().collect())
     }
 
+    /// Whether a test has switched this known bug on.
     pub(super) fn has(&self, flaw: MaintenanceFlaw) -> bool {
         self.quota.flaw == Some(flaw)
     }

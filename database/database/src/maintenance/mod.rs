@@ -25,7 +25,8 @@
 //!   forced starts and copies make replicas differ.
 //! - A corrupt member ends its watches and hands over leadership, since followers that lag get the
 //!   leader's store. Its votes and its log are sound, so it stays in consensus.
-//! - The leader of more than [`VOTERS_MAX`] founders limits their votes, and keeps its own.
+//! - If more than [`VOTERS_MAX`] members have founded the cluster, all vote at first. The leader
+//!   makes the surplus ones observers, and keeps its own vote.
 //! - A store of an older format is converted once no peer has run an older version for a while,
 //!   because the member cannot return to that version afterwards.
 //! - After a start the store may be far behind. So its size is no reason to raise or lower the
@@ -67,15 +68,15 @@ pub struct MaintenanceConfig {
     /// How often the member checks whether its store is full, or has room again.
     pub check_every: Duration,
     /// How often a leader compares the replicas. With zero this member never begins a comparison.
-    /// `None` stands for [`COMPARE_EVERY`], but for a day while the cluster can still go back to a
+    /// `None` stands for [`COMPARE_EVERY`], or for one day while the cluster can still go back to a
     /// version without alarms.
     pub compare_every: Option<Duration>,
     /// The wait before a comparison out of turn, so that members that start together share one.
     pub compare_soon_after: Duration,
     /// Regular comparisons take at most one part in this many of the member's time.
     pub comparing_share: u32,
-    /// Whether a version without alarms has made the member's directory. Then its start is no
-    /// reason for the first comparison, which closes the way back.
+    /// Whether a version without alarms has made the member's directory. Then its start does not
+    /// cause the cluster's first comparison, after which no member can go back to that version.
     pub is_upgraded: bool,
     /// The founders whose votes are to be limited, in the order in which they keep them. Empty if
     /// an older program has founded the cluster: its voters keep their votes.
@@ -123,11 +124,11 @@ pub enum Purpose {
     CatchUp,
     /// Raise this member's `NoSpace` alarm.
     Raise,
-    /// Lower it.
+    /// Lower that alarm.
     Lower,
     /// Begin a comparison.
     Compare,
-    /// Give this member's hashes for it.
+    /// Propose this member's hashes for the current comparison.
     ReportHashes,
     /// Let another voter lead.
     HandOver,
@@ -148,17 +149,20 @@ pub struct Maintenance {
     has_caught_up: bool,
     /// Whether it has caught up since its start.
     has_ever_caught_up: bool,
-    /// Whether a step has seen every alarm that the member asked for before its start.
+    /// Whether a step has seen every alarm that the member asked for before its start. An alarm
+    /// that appears afterwards is about the present store.
     has_seen_old_alarms: bool,
     /// Whether the last step has seen this member's alarm `NoSpace`.
     had_no_space: bool,
-    /// The store when it was found to be full. `None` if that was before the start, after which the
-    /// quota may be a larger one.
+    /// The usage when the store was found to be full, from which the quota judges whether there is
+    /// room again. `None` without an alarm, or for one from before the start, after which the quota
+    /// may be a larger one.
     full: Option<Usage>,
-    /// A request was refused, and the alarm is not requested yet.
+    /// A client's request was refused for lack of room, and the alarm is not requested yet.
     owes_alarm: bool,
     /// The usage on which the last step has decided.
     measured: Usage,
+    /// Whether the last step has seen this member's alarm `Corrupt`.
     was_corrupt: bool,
     /// The number of attempts to hand over, which go to the voters in turn.
     handovers: usize,
@@ -204,7 +208,8 @@ impl Maintenance {
         self.requests.deadline = None;
 
         let leads = leader == Some(facts.me);
-        // A member that was cut off may pass through a peak that has been compacted since.
+        // A member without a leader has to catch up again. On the way its store may pass through a
+        // peak of size that has been compacted since, which must not raise the alarm.
         self.has_caught_up &= leader.is_some();
         if !self.has_caught_up && leader.is_some() {
             let read = Command::Read { query: Query::Revision, consistency: Consistency::Linearizable };
@@ -226,9 +231,10 @@ impl Maintenance {
         self.requests.deadline
     }
 
-    /// The command of this purpose has succeeded, or was refused.
+    /// Notes that the command of this purpose has succeeded, or was refused.
     pub fn answered(&mut self, now: Mono, purpose: Purpose, has_succeeded: bool) {
-        // A command that succeeds without an effect must not fill the log.
+        // A `Raise` can succeed without an effect, as when there are too many alarms. Its
+        // repetitions must not fill the log.
         let pause =
             if has_succeeded && purpose == Purpose::Raise { self.config.check_every } else { RETRY_AFTER };
         self.requests.next_at.insert(purpose, Some(now + pause));
@@ -242,7 +248,7 @@ impl Maintenance {
         }
     }
 
-    /// A request has received [`Verdict::Full`] at this usage.
+    /// Notes that a client's request has received [`Verdict::Full`] at this usage.
     pub fn refused(&mut self, usage: Usage) {
         if self.has_ever_caught_up && !self.had_no_space {
             self.full = Some(usage);
@@ -271,6 +277,7 @@ impl Maintenance {
         self.convert_at = Some(now + CONVERT_AGAIN_AFTER);
     }
 
+    /// Converts the store when that is due. Each sight of an older peer starts the wait anew.
     fn review_format(&mut self) {
         let Some(at) = &mut self.convert_at else { return };
         let Some(wait) = self.config.convert_after else { return };
@@ -287,6 +294,7 @@ impl Maintenance {
         }
     }
 
+    /// Raises or lowers this member's alarm `NoSpace`.
     fn review_space(&mut self, facts: &Facts, usage: Usage) {
         let alarm = Alarm { member: facts.me, kind: AlarmKind::NoSpace };
         let has_no_space = facts.has_alarm(alarm.member, alarm.kind);
@@ -316,7 +324,7 @@ impl Maintenance {
         }
     }
 
-    /// Keeps [`Maintenance::full`] true to the alarm as it comes and goes.
+    /// Sets and clears [`Maintenance::full`] as this member's alarm comes and goes.
     fn follow_alarm(&mut self, facts: &Facts, has_no_space: bool, usage: Usage) {
         let was_raised = has_no_space && !self.had_no_space;
         let was_lowered = !has_no_space && self.had_no_space;
@@ -333,7 +341,9 @@ impl Maintenance {
         if let Some(full) = &mut self.full
             && full.is_counting
         {
-            // A sweep may make room before the count ends.
+            // The store was still counting its size when it was found to be full, so that figure
+            // was too low. The highest one counts, because a sweep may make room before the count
+            // ends.
             full.bytes = full.bytes.max(usage.bytes);
             full.is_counting = usage.is_counting;
         }
@@ -361,7 +371,8 @@ impl Maintenance {
         }
     }
 
-    /// The command is refused until each member has said that it knows observers.
+    /// Proposes to limit the votes while more than [`VOTERS_MAX`] members vote. The node refuses
+    /// that command until each member has said that its version knows observers.
     fn review_votes(&mut self, facts: &Facts) {
         let founders = &self.config.founders;
         let voters = facts.voters();
@@ -400,6 +411,7 @@ impl Requests {
         true
     }
 
+    /// Sends a command without waiting for the pause after the last one of its purpose.
     fn send_now(&mut self, purpose: Purpose, command: Command) {
         assert!(!self.is_under_way(purpose), "expected no command under way for {purpose:?}, found one");
         self.next_at.insert(purpose, None);

@@ -15,13 +15,14 @@ const LEASE_COST_BYTES: u64 = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// It does.
+    /// The change goes to the node.
     Accept,
     /// This member is corrupt, or the members differ and no majority decides which are right.
     Corrupt,
-    /// It would fill a member that has the alarm `NoSpace`.
+    /// The change would add data at a member that has the alarm `NoSpace`.
     NoSpace,
-    /// This member has no room for it. Tell [`Maintenance::refused`](super::Maintenance::refused).
+    /// This member has no room for the change. Tell
+    /// [`Maintenance::refused`](super::Maintenance::refused).
     Full,
 }
 
@@ -40,15 +41,18 @@ impl Facts {
 
     /// Decides about a client's change, at this usage of the store and its disk.
     pub fn judge_at(&self, operation: &Operation, usage: Usage) -> Verdict {
+        // The alarm names the id 0 if a comparison could not tell which member is wrong.
         if self.refuses_reads() || self.has_alarm(NodeId(0), AlarmKind::Corrupt) {
             return Verdict::Corrupt;
         }
+        // The quota exempts the transaction that Kubernetes needs in order to compact.
         if cost_bytes(operation) == 0 || self.quota.exempts(operation, usage.bytes) {
             return Verdict::Accept;
         }
 
         let is_heeded = |member| member == self.me || !self.has(MaintenanceFlaw::AlarmBindsOnlyItsMember);
-        // An alarm that names no member counts for all keys.
+        // An alarm stops only the changes that add data at its member. If its id is that of no
+        // member, it stops them for all keys.
         let fills =
             |member| self.may_grow(member, operation) || self.configuration.members().all(|id| id != member);
         let forbids = |alarm: &Alarm| {
@@ -64,7 +68,8 @@ impl Facts {
         }
     }
 
-    /// Whether an operation that makes stores grow may do so at a member.
+    /// Whether an operation that makes stores grow may do so at a member. In a divided keyspace, it
+    /// must put a key into one of that member's shards.
     fn may_grow(&self, member: NodeId, operation: &Operation) -> bool {
         let is_held = |step: &Step<'_>| match step {
             Step::Put(put) => self.map.shards[self.map.rank(&put.key)].replicas.contains(&member),

@@ -13,7 +13,8 @@ pub const CLIENT_URLS_MAX: usize = urls::MAX;
 pub struct Attributes {
     /// The member that publishes them.
     pub member: NodeId,
-    /// Identifies its data directory, to notice a member that was started on another one.
+    /// The id of its data directory, by which peers notice that the member was started on another
+    /// one.
     pub home: u64,
     /// Its name.
     pub name: String,

@@ -47,8 +47,8 @@ pub const PEER_URLS_MAX: usize = urls::MAX;
 pub struct ListedMember {
     /// Where other members reach it; at most [`PEER_URLS_MAX`].
     pub peer_urls: Vec<String>,
-    /// Whether it is a learner as in etcd: it has no vote, and answers few requests. An observer
-    /// is none.
+    /// Whether it is a learner as in etcd: it has no vote, and answers few requests. This is false
+    /// for an observer.
     pub is_learner: bool,
 }
 
@@ -56,14 +56,14 @@ pub struct ListedMember {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct MemberList {
-    /// The entry that made it so.
+    /// The entry of the last change of the list.
     pub version: Index,
     /// All present members: voters, learners and observers.
     pub members: BTreeMap<NodeId, ListedMember>,
     /// The ids of all members that were removed.
     pub removed: BTreeSet<NodeId>,
-    /// The ids of the members that were given up with the majority. They may still run, and must
-    /// not stop because of this list.
+    /// The ids of the members that were given up when the majority was lost
+    /// ([`MembershipAction::Retain`]). They may still run, and must not stop because of this list.
     pub lost: BTreeSet<NodeId>,
     /// The members that have no vote and are no learners.
     pub observers: BTreeSet<NodeId>,
@@ -99,8 +99,8 @@ pub enum MembershipAction {
 /// The leader's observations when it appended a change to its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observed {
-    /// The members that are in touch with it, itself included. For an addition it names all voters
-    /// if enough of them are.
+    /// The members that are in touch with it, itself included. The leader may adjust the set to
+    /// steer the check: for an addition it names all voters if enough of them are in touch.
     pub in_touch: BTreeSet<NodeId>,
     /// The members among them that have nearly the whole log.
     pub in_sync: BTreeSet<NodeId>,
@@ -124,7 +124,8 @@ pub enum MembershipRefusal {
     TooManyMembers,
 }
 
-/// A list without observers has the bytes that older programs read. So nothing may follow a list.
+/// The observers are written only if there are some, so that older programs can read any other
+/// list. The decoder tells this from the end of the bytes, so no other value may follow a list.
 impl Codec for MemberList {
     fn encode(&self, out: &mut impl BufMut) {
         self.version.encode(out);
@@ -189,8 +190,9 @@ impl MemberList {
         MemberList { members: founders, ..MemberList::default() }
     }
 
-    /// The list after a change by the entry at `version`, in a cluster of this `level`.
-    /// `has_started` is true for members that have published themselves.
+    /// The list after a change by the entry at `version`, in a cluster of this format `level`.
+    /// `list` is `None` before the first change. `has_started` is true for members that have
+    /// published their attributes.
     pub(crate) fn changed(
         list: Option<&MemberList>,
         version: Index,
@@ -201,7 +203,9 @@ impl MemberList {
     ) -> Result<MemberList, MembershipRefusal> {
         let MembershipChange { founders, observed, action } = change;
         let mut list = list.cloned().unwrap_or_else(|| MemberList::founded(founders));
-        // If observers wait for a free vote, the leader gives it to the first that has the log.
+        // `observes` means that a new or promoted member becomes an observer. That is also so if a
+        // vote is free while there are observers, because the leader gives it to the first of them
+        // that has the log.
         let observes =
             level >= Level::OBSERVERS && (list.voters().count() >= VOTERS_MAX || !list.observers.is_empty());
         list.check(&action, &observed, observes, learners_max, has_started)?;
@@ -241,7 +245,8 @@ impl MemberList {
         Ok(list)
     }
 
-    /// `observes` says that a new member gets no vote.
+    /// Checks an action by etcd's rules. `observes` says that a new or promoted member gets no
+    /// vote.
     fn check(
         &self,
         action: &MembershipAction,
@@ -280,7 +285,8 @@ impl MemberList {
                 let keeps_started = left().filter(started).count() > left().count() / 2;
                 require(keeps_started, MembershipRefusal::TooFewStarted)?;
 
-                // The removal of a member that is down cannot cost a majority.
+                // The removal of a member that is down cannot cost a majority. Otherwise the other
+                // voters that are in touch must be a majority of those that remain.
                 let all = voters().count();
                 let active = voters().filter(in_touch).count();
                 let keeps_majority = !in_touch(id) || active > 1 + all.saturating_sub(1) / 2;

@@ -53,16 +53,17 @@ impl Default for VoteConfig {
 pub enum VoteChange {
     /// Only raises the format level, so that the next change of the members can make an observer.
     Begin,
-    /// Makes all voters but these observers, if more than [`VOTERS_MAX`] vote.
+    /// Turns all voters except the named ones into observers, if more than [`VOTERS_MAX`] vote.
     Limit {
         /// The members that founded the cluster, for the case that there is no list yet.
         founders: BTreeMap<NodeId, ListedMember>,
-        /// [`VOTERS_MAX`] of the voters.
+        /// The [`VOTERS_MAX`] members that keep their votes.
         voters: BTreeSet<NodeId>,
     },
     /// Moves one vote.
     Move {
-        /// The version of the list that the leader saw.
+        /// The version of the list that the leader saw. At any other version the move has no
+        /// effect.
         version: Index,
         /// The voter that becomes an observer; `None` for a free vote.
         from: Option<NodeId>,
@@ -91,6 +92,8 @@ impl VoteChange {
             VoteChange::Move { version, from, to } => {
                 let mut list = list.filter(|list| list.version == version)?.clone();
                 let voters = list.voters().count();
+                // There must be a vote to move: that of a voter who is not the only one, or a free
+                // one.
                 let has_vote = match from {
                     Some(from) => voters > 1 && list.voters().any(|voter| voter == from),
                     None => voters < VOTERS_MAX,

@@ -1,4 +1,9 @@
 //! The ages of the cluster's continuous backups, and how long history waits for one.
+//!
+//! The *age* of a backup is how long it has lacked some change, or has had no snapshot. Its writer
+//! reports to the cluster, which keeps the last report as a [`Record`]. The time in a record is
+//! from another machine's clock, and stands still while the cluster is idle. So each member also
+//! goes by what it has seen itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +24,7 @@ const ALARM_SHARE: u32 = 12;
 pub struct BackupAges {
     /// A backup of a greater age counts as stuck.
     pub(super) age_max: Duration,
-    /// By the id of the line.
+    /// What was seen of each backup, by the id of its line.
     seen: BTreeMap<u64, Seen>,
 }
 
@@ -34,8 +39,9 @@ struct Seen {
     saved_millis: u64,
     /// When that time was first seen. The backup cannot be newer than that.
     reported_at: u64,
-    /// A revision that the backup of a busy cluster has yet to reach. It gives an age that needs no
-    /// other clock, so a member whose own is ahead does not take the backup for stuck.
+    /// A revision that the store had at some time, and that the backup has yet to reach. When it
+    /// does, it was complete as of that time. In a busy cluster this gives an age that needs no
+    /// other clock, so a member whose own clock is ahead does not take the backup for stuck.
     awaited: Option<Mark>,
 }
 
@@ -72,9 +78,11 @@ impl BackupAges {
         self.lag(record, (revision, record.users), now) <= limit
     }
 
-    /// At least the age of the first change that a backup lacks.
+    /// For how long a backup has lacked a change of a `store` with this revision and these users.
+    /// The result is at least the age of the first change that it lacks.
     fn lag(&self, record: &Record, store: (Revision, AuthVersion), now: u64) -> Duration {
         let seen = self.seen.get(&record.line).copied().unwrap_or_default();
+        // A time in the record that this member has not seen yet counts as reported now.
         let reported_at = if seen.saved_millis == record.saved_millis { seen.reported_at } else { now };
         let saved_at = record.saved_millis.min(reported_at);
         let since = if record.is_complete(store) { now } else { saved_at.max(seen.complete_at) };

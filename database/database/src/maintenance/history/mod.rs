@@ -1,10 +1,12 @@
 //! A leader's decisions about history: the times of its revisions, and how long compacted history
-//! waits for backups and standbys. This module serves the server, and offers no API.
+//! is retained for backups and standbys. A *hold* is the claim of one of these to such history.
+//! This module serves the server, and offers no API.
 //!
 //! # Problem
-//! A time can be turned into a revision only if the leader has noted its clock. And history that
-//! waits for another process counts towards the quota, so a process that is gone for good would
-//! fill the store. No client asks for either change.
+//! A time can be turned into a revision only if the leader has noted its clock. And history that is
+//! retained for another process counts towards the quota, so a process that is gone for good would
+//! fill the store. No client asks for a note of the time or for the end of a hold, so the leader
+//! proposes both by itself.
 //!
 //! # How it works
 //! About once a second the driver lets the [`HistoryKeeper`] review a [`Survey`] of the store. It
@@ -53,7 +55,7 @@ const WARN_EVERY: Duration = Duration::from_secs(600);
 /// When a leader records the times of revisions. Versions before 0.1.4 cannot read the marks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recording {
-    /// As soon as nobody needs a way back to such a version, or else for a backup.
+    /// As soon as no member may need to go back to such a version, or earlier if there is a backup.
     Automatic {
         /// Whether this member has just founded the cluster, which then has no older version.
         is_founding: bool,
@@ -114,11 +116,11 @@ pub enum Notice {
     },
     /// The backup at this target is not stuck any more.
     BackupIsCurrent(String),
-    /// Compacted history waits for a while.
+    /// Compacted history has been retained for another cluster for a while.
     HistoryIsKept(Kept),
-    /// It should wait, but this member lacks it.
+    /// History should be retained, but this member lacks it.
     HistoryIsGone(Kept),
-    /// It does not wait any more, for this reason.
+    /// History is no longer retained, for this reason.
     HistoryIsReleased(Kept, &'static str),
 }
 
@@ -177,6 +179,7 @@ impl HistoryKeeper {
             self.upgraded_at = now;
         }
 
+        // Followers track the ages too. This has each backup's record with its age.
         let mut backups = Vec::new();
         if let Some(found) = survey.backups {
             backups = ages.review(found.records, (survey.revision, found.users), wall_millis);
@@ -227,7 +230,8 @@ impl HistoryKeeper {
         self.under_way -= 1;
     }
 
-    /// Marks and backups that exist have closed the way back already, so they count as `is_in_use`.
+    /// Whether the leader records times now. `is_in_use` says that marks or backups exist, which
+    /// already keep the members from going back to an older version.
     fn is_recording(&self, is_in_use: bool, now: Mono) -> bool {
         match self.recording {
             Recording::Automatic { is_founding, way_back } => {
@@ -238,6 +242,8 @@ impl HistoryKeeper {
         }
     }
 
+    /// A warning for a backup that is stuck, at most once in `WARN_EVERY`, or the news that it no
+    /// longer is.
     fn notice_of_backup(
         &mut self,
         record: &Record,

@@ -1,4 +1,6 @@
-//! Ends the [holds](Hold) of compacted history that have become too large or too old.
+//! Ends the [holds](Hold) of compacted history that have become too large or too old. A hold
+//! retains history for a standby, or for the source of this cluster's own move. The leader calls
+//! this in each review.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +12,8 @@ use super::{Kept, Notice, Proposal, Round};
 use crate::move_state::MoveState;
 use crate::moving::{Hold, Room};
 
-/// A standby in step releases compacted history sooner, which is not worth a line in the log.
+/// A hold is logged only when it has lasted for this time. A standby that keeps up releases history
+/// sooner, which is not worth a line in the log.
 const QUIET_TIME: Duration = Duration::from_secs(10);
 
 /// The holds that this member has seen as the leader.
@@ -21,8 +24,11 @@ pub(super) struct StandbyHolds {
 
 #[derive(Debug)]
 struct Seen {
+    /// When this leader first saw the hold.
     since: Mono,
+    /// Whether the notice that the history is kept has been given.
     is_logged: bool,
+    /// Whether the notice that it is gone has been given.
     is_loss_logged: bool,
 }
 

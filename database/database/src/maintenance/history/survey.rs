@@ -1,4 +1,5 @@
-//! What a review reads from the store.
+//! What the `HistoryKeeper` reads from the store for one review: the records of backups, the holds
+//! of standbys on compacted history, and the newest mark of a revision's time.
 
 use synod_storage::kv::Reader;
 use synod_storage::mvcc::{Revision, StoreError, View};
@@ -14,8 +15,10 @@ use crate::times::{self, Mark};
 pub struct Survey {
     pub(super) leads: bool,
     pub(super) revision: Revision,
+    /// `None` if they cannot be read.
     pub(super) backups: Option<Backups>,
     pub(super) holds: Vec<StandbyHold>,
+    /// `None` if they cannot be read, or if this member does not lead.
     pub(super) marks: Option<Marks>,
 }
 
@@ -29,12 +32,13 @@ pub(super) struct Backups {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StandbyHold {
     pub hold: Hold,
-    /// Whether this store lacks the history all the same.
+    /// Whether this store lacks the history in spite of the hold.
     pub is_gone: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Marks {
+    /// The newest mark; `None` if there are no marks.
     pub last: Option<Mark>,
 }
 
@@ -50,6 +54,7 @@ impl Survey {
         for hold in Hold::all(view).unwrap_or_default() {
             survey.holds.push(StandbyHold { hold, is_gone: hold.is_gone_in(view) });
         }
+        // If all marks count as early, the last early one is the newest.
         if let Ok((last, _)) = times::split(view, |_| true, 0) {
             survey.marks = Some(Marks { last });
         }
