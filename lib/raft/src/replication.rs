@@ -14,6 +14,10 @@
 //! **A write is no larger than an append message**, because a log on disk limits the size of its
 //! records. A crash between the writes of one batch leaves a shorter log, and loses only entries
 //! that were not acknowledged.
+//!
+//! The *credit* (`cx.credit`) is the number of bytes that the transport still accepts for a peer.
+//! `progress.rs` explains the modes of a follower: probing, replicating and receiving a snapshot. A
+//! node is *adaptive* if it has a `Timing`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -28,9 +32,9 @@ use super::{
     Timer, Write,
 };
 
-/// Entries in one [`Event::Committed`].
+/// The most entries in one [`Event::Committed`].
 const COMMITTED_ENTRIES_MAX: usize = 1024;
-/// Bytes of these entries. A single larger entry is reported alone.
+/// The most bytes of entries in one such event. A single larger entry is reported alone.
 const COMMITTED_BYTES_MAX: usize = 8 << 20;
 /// The longest wait before something is sent again, as a multiple of [`Config::retry`].
 ///
@@ -38,7 +42,8 @@ const COMMITTED_BYTES_MAX: usize = 8 << 20;
 const PATIENCE_FACTOR_MAX: u32 = 16;
 
 impl Raft {
-    /// Appends commands from a client. `only_in`: the only term in which to accept them.
+    /// Appends commands from a client. If `only_in` is given, they are accepted only in that term.
+    /// `batch` says whether the reply is [`Reply::ProposedBatch`].
     pub(super) fn propose(
         &mut self,
         cx: &Context<'_>,
@@ -63,6 +68,7 @@ impl Raft {
         fx.reply(id, reply);
         self.wake(cx, fx);
         self.broadcast_appends(cx, fx);
+        // With this planted bug the leader counts itself at once, and not when its write is done.
         if self.config.flaws.reply_before_durable {
             self.maybe_commit(cx, fx);
         }
@@ -91,8 +97,8 @@ impl Raft {
             return Err(Refusal::Invalid);
         }
         let bytes: usize = commands.iter().map(Bytes::len).sum();
-        // The limit is checked before the bytes are added, so that a command of any size fits an
-        // empty log.
+        // The limit does not apply while nothing is uncommitted, so that commands of any size can
+        // be accepted eventually.
         if leader.uncommitted_bytes > 0
             && leader.uncommitted_bytes.saturating_add(bytes) > self.config.uncommitted_bytes_max
         {
@@ -154,6 +160,8 @@ impl Raft {
         })
     }
 
+    /// Sends entries to every follower that lacks some and has room in its window. Entries for
+    /// learners may be held back (`learner_delay.rs`).
     pub(super) fn broadcast_appends(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.delays_entries() {
             self.delay_new_entries(fx);
@@ -188,12 +196,14 @@ impl Raft {
             let Progress { matched, next, .. } = *progress;
             assert!(matched < next, "expected to send {peer} entries after {matched}, found {next}");
             let index = next.previous();
+            // The entry before `next` is unknown if compaction has removed it.
             let Some(term) = self.log.term(index) else {
                 self.send_snapshot(cx, peer, fx);
                 return;
             };
-            // The transport may never have room for a full append. While others are in flight,
-            // waiting for it is cheaper than sending small ones. Half leaves room for the framing.
+            // The transport may never have room for a full append. So if nothing is in flight, the
+            // append is cut to half of the credit, which leaves room for the framing. While others
+            // are in flight, waiting for room is cheaper than sending small ones.
             let credit = cx.credit.bytes(peer);
             let room = if progress.is_idle() { credit / 2 } else { usize::MAX };
             let entries = self.log.slice(next, self.config.append_bytes_max.min(room));
@@ -215,10 +225,12 @@ impl Raft {
     /// Records that an append up to `last` has left with the current commit index.
     fn note_append_sent(&mut self, peer: NodeId, last: Index, bytes: usize, now: Mono) {
         let State::Leader(leader) = &mut self.state else { return };
+        // A learner whose entries were expedited has been sent all, and can be delayed again.
         if last == self.log.last().index {
             leader.delayed.awaited.remove(&peer);
         }
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
+        // `retry` continues after this entry if the probe stays unanswered.
         if self.adaptive.is_some() && matches!(progress.mode, Mode::Probe { .. }) {
             leader.probes.insert(peer, last);
         }
@@ -226,7 +238,8 @@ impl Raft {
         progress.commit_told = progress.commit_told.max(self.commit.min(last));
     }
 
-    /// Arms the retry timer for the messages in flight to a follower.
+    /// Arms the retry timer for the messages in flight to a follower. `Progress::watched` says that
+    /// it is armed already.
     pub(super) fn arm_retry(&mut self, peer: NodeId, fx: &mut Fx) {
         let retry = self.config.retry;
         if let Some(progress) = self.progress_mut(peer)
@@ -245,7 +258,8 @@ impl Raft {
 
     /// Adapts [`Raft::patience`]: it doubles when something is sent again, and halves when an
     /// answer took less than a quarter of it. A link that needs a second for a megabyte would
-    /// otherwise carry each megabyte several times.
+    /// otherwise carry each megabyte several times. `is_late` says that something is sent again,
+    /// and otherwise `took` is the time that an answer took.
     fn adapt_patience(&mut self, peer: NodeId, is_late: bool, took: Duration) {
         let retry = self.config.retry;
         let patience = self.patience(peer);
@@ -286,7 +300,8 @@ impl Raft {
             return;
         }
         if is_adaptive && !progress.mode_is_stream() {
-            // A chunk cannot be asked for, so it gets the time that the link needs.
+            // The only way to retry a chunk of a snapshot is to send all of it again, so it first
+            // gets the time that the link needs.
             retry = retry.saturating_add(cx.credit.transit(peer).saturating_mul(2));
         }
 
@@ -305,8 +320,10 @@ impl Raft {
         // Otherwise the follower is silent. Its next message starts the retries again.
     }
 
-    /// Does something about messages in flight that were not answered. Returns whether it has sent
-    /// new entries, which a follower with a slow disk can apply before it acknowledges the others.
+    /// Handles messages in flight that were not answered. An adaptive node sends the append that
+    /// follows them, as the module's header explains. Any other node sends them again, and so does
+    /// an adaptive one if `last_in_flight` is `None`. Returns whether it has sent new entries,
+    /// which a follower with a slow disk can apply before it acknowledges the others.
     pub(super) fn retry(&mut self, cx: &Context<'_>, peer: NodeId, fx: &mut Fx) -> bool {
         let in_flight = if self.adaptive.is_some() { self.last_in_flight(peer) } else { None };
         let Some((previous, has_room)) = in_flight else {
@@ -335,7 +352,8 @@ impl Raft {
         last.is_some()
     }
 
-    /// The last entry in flight to a follower, and whether more bytes may follow it.
+    /// The last entry in flight to a follower, and whether more bytes may follow it. `None` if the
+    /// follower is down or gets a snapshot, or the entry is not known.
     fn last_in_flight(&self, peer: NodeId) -> Option<(EntryId, bool)> {
         let leader = self.as_leader()?;
         let progress = leader.progress.get(&peer).filter(|progress| !progress.down)?;
@@ -366,6 +384,7 @@ impl Raft {
         self.send_appends(cx, peer, fx);
     }
 
+    /// Handles a follower's acknowledgement that its log matches, durably, up to `matched`.
     pub(super) fn on_appended(&mut self, cx: &Context<'_>, from: NodeId, matched: Index, fx: &mut Fx) {
         // A former leader of this term that crashed may have lost entries that a follower still
         // acknowledges. Only for the current leader is this invalid.
@@ -379,6 +398,7 @@ impl Raft {
         self.on_progress(cx, from);
         let Some(progress) = self.progress_mut(from) else { return };
         let was_snapshot = matches!(progress.mode, Mode::Snapshot(_));
+        // Whether the follower has more entries than was known.
         let news = progress.acknowledged(matched, cx.now);
         if was_snapshot && !matches!(progress.mode, Mode::Snapshot(_)) {
             fx.work(super::Job::Release { peer: from });
@@ -397,6 +417,8 @@ impl Raft {
         self.advance_transfer(cx, from, fx);
     }
 
+    /// Handles the rejection of an append that followed the index `previous`, by probing further
+    /// back. `hint` is the follower's last entry that may still match.
     pub(super) fn on_rejected(
         &mut self,
         cx: &Context<'_>,
@@ -405,17 +427,22 @@ impl Raft {
         hint: EntryId,
         fx: &mut Fx,
     ) {
-        // The logs cannot match beyond the end of either.
+        // `meet` is the highest index at which the logs may still match. The logs cannot match
+        // beyond the end of either.
         let meet = self.log.find_conflict_by_term(hint).index.min(previous.previous());
         self.hear(from, cx.now);
         let is_recovering = self.is_follower_recovering(from);
+        // Whether the rejected append is the one that `retry` has sent after an unanswered probe.
         let lacks_probe = self.as_leader().is_some_and(|leader| leader.probes.get(&from) == Some(&previous));
         let Some(progress) = self.progress_mut(from) else { return };
         if is_recovering && meet < progress.matched {
-            // An acknowledgement from before its loss may have arrived late.
+            // The follower has lost data, so `matched` may be too high: an acknowledgement from
+            // before the loss may have arrived late.
             progress.matched = Index(0);
         }
         let is_probing = matches!(progress.mode, Mode::Probe { .. });
+        // A rejection is outdated if an earlier answer has already moved the follower's progress
+        // on.
         let is_current = progress.refused(previous) || (lacks_probe && is_probing);
         if !is_current {
             return;
@@ -434,6 +461,7 @@ impl Raft {
         let is_flawed = self.config.flaws.reply_before_durable;
         let durable = if is_flawed { self.log.last().index } else { self.log.durable() };
         let State::Leader(leader) = &self.state else { return };
+        // The highest index that a majority has on disk.
         let reached = self.voters().reached(|node| match leader.progress.get(&node) {
             _ if node == self.me => durable,
             Some(progress) => progress.matched,
@@ -450,7 +478,8 @@ impl Raft {
         self.advance_commit(index, fx);
         self.establish(fx);
         if self.as_leader().is_some_and(|leader| !leader.reads.is_empty()) {
-            // With other voters the open round may have its majority, and no answer may follow.
+            // If the voters have changed, the round of heartbeats that the reads wait for may have
+            // its majority already, and no further answer may come to show that.
             self.confirm_rounds(cx, fx);
         }
         self.advance_membership_change(cx, fx);
@@ -476,7 +505,7 @@ impl Raft {
             fx.emit(Event::Committed(entries));
         }
         if let Some(leader) = self.as_leader_mut() {
-            // The entries may be of earlier leaders, which are not counted.
+            // The entries may be of earlier leaders, whose bytes were never added.
             leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(bytes);
         }
     }
@@ -490,6 +519,8 @@ impl Raft {
         }
     }
 
+    /// Tells a follower a new commit index, as far as its log is known to match, unless something
+    /// is in flight to it.
     fn send_commit(&mut self, peer: NodeId, fx: &mut Fx) {
         let Raft { term, commit, .. } = *self;
         let Some(progress) = self.progress_mut(peer) else { return };

@@ -8,6 +8,8 @@
 //! before it wrote the new base, or if it applied committed entries before they were on its own
 //! disk. Then the log begins anew after the state machine, which includes everything that is
 //! missing. The state machine must never be behind the log's base.
+//!
+//! The *base* of the log is the entry after which it begins.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -23,6 +25,7 @@ use super::{Entry, Event, Fx, Index, Log, NodeId, PendingForget, Raft, SnapshotM
 struct Saved {
     term: Term,
     vote: Option<NodeId>,
+    /// The last base that was written, if any.
     base: Option<SnapshotMeta>,
     entries: Vec<Entry>,
 }
@@ -50,12 +53,13 @@ impl Saved {
         saved
     }
 
+    /// Replays a [`Write::Append`], which replaces the entries from the index of its first one on.
     fn append(&mut self, mut entries: Vec<Entry>) {
         let base = self.base.as_ref().map_or(Index(0), |point| point.index);
         entries.retain(|entry| entry.index > base);
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
-        // Only `Raft::renew` writes entries again. A crash may have kept it from writing the later
-        // ones again too, so these must stay.
+        // A write that only repeats known entries comes from `Raft::renew`, and must not cut off
+        // the entries after them: a crash may have kept `renew` from repeating those too.
         let start = self.entries.partition_point(|entry| entry.index < first);
         let known = self.entries[start..].iter().take(entries.len());
         if known.map(Entry::id).eq(entries.iter().map(Entry::id)) {
@@ -81,12 +85,14 @@ impl Raft {
         self.commit = Index(0);
     }
 
+    /// Restores the term, the vote and the log from the saved writes, and arms the election timer.
     pub(super) fn start(&mut self, cx: &Context<'_>, writes: Vec<Write>, fx: &mut Fx) {
         let fresh = writes.is_empty();
         let saved = Saved::replay(writes);
         let applied = self.applied.clone();
         let last_term = saved.entries.last().map_or(Term(0), |entry| entry.term);
         self.term = saved.term.max(last_term).max(applied.term);
+        // A saved vote counts only in the term in which it was cast.
         let keeps_vote = saved.term == self.term && !self.config.flaws.forget_vote;
         self.vote = if keeps_vote { saved.vote } else { None };
         self.hard_state = HardState::restored(self.term, self.vote);
@@ -111,6 +117,7 @@ impl Raft {
         self.log.confirm_all();
 
         self.commit = applied.index;
+        // Whether the log lacks the last entry that the state machine includes.
         let is_behind = !self.log.matches(applied.last_included());
         if is_behind && self.keeps_log {
             self.commit = self.log.base().index;
@@ -163,6 +170,7 @@ impl Raft {
         if let Some(first) = tickets.first() {
             self.log.rewritten(*first);
         }
+        // The older writes may be forgotten only when the last of the new ones is durable.
         let after = tickets.last().copied().unwrap_or(self.hard_state.written);
         self.pending_forget = Some(PendingForget { after, before: self.oldest_ticket() });
     }

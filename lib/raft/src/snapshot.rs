@@ -13,6 +13,9 @@
 //! keeps what a follower needs from the end of its snapshot up to the commit index. Otherwise a
 //! follower would need one snapshot after the other, whenever more than the tail is written while
 //! it installs one.
+//!
+//! A snapshot's *point* is its [`SnapshotMeta`], which names the last entry that it includes. The
+//! *base* of the log is the entry after which the log begins.
 
 use bytes::Bytes;
 use synod_machine::{Context, NodeId, RequestId};
@@ -39,7 +42,7 @@ pub(super) struct SnapshotInstall {
 /// The chunk that the worker is installing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct BusyWith {
-    /// The last chunk replaces the state machine.
+    /// Whether it is the last chunk, which replaces the state machine.
     is_last: bool,
 }
 
@@ -71,6 +74,7 @@ impl Raft {
         self.arm_retry(peer, fx);
     }
 
+    /// Handles the result of a job of the worker.
     pub(super) fn on_done(&mut self, cx: &Context<'_>, done: Done, fx: &mut Fx) {
         match done {
             Done::Read { peer, point, chunk } => self.on_chunk_read(cx, peer, point, chunk, fx),
@@ -79,12 +83,14 @@ impl Raft {
             Done::Uninstallable { point } => {
                 if self.installing.as_ref().is_some_and(|installing| installing.point == point) {
                     self.installing = None;
+                    // The empty cursor asks for the snapshot from its beginning.
                     self.request_chunk(point.index, Some(Bytes::new()), fx);
                 }
             }
         }
     }
 
+    /// Sends a follower the chunk that the worker has read for it, if it is still wanted.
     fn on_chunk_read(
         &mut self,
         cx: &Context<'_>,
@@ -96,6 +102,7 @@ impl Raft {
         let base = self.log.base().index;
         let term = self.term;
         let Some(progress) = self.progress_mut(peer) else {
+            // This node no longer leads, or the peer is no longer a member.
             fx.work(Job::Release { peer });
             return;
         };
@@ -114,6 +121,7 @@ impl Raft {
         }
         transfer.point = Some(point.clone());
         if cx.credit.bytes(peer) < chunk.data.len() {
+            // The transport has no room. The next retry reads the chunk again.
             fx.note("raft.no_credit", 1);
             return;
         }
@@ -129,6 +137,8 @@ impl Raft {
         }
     }
 
+    /// Handles a follower's answer about the snapshot that ends at `index`. `next` is the cursor of
+    /// the chunk that it wants, or `None` if it has everything up to `index`.
     pub(super) fn on_snapshot_progress(
         &mut self,
         cx: &Context<'_>,
@@ -147,8 +157,9 @@ impl Raft {
             && transfer.point.as_ref().is_some_and(|point| point.index == index)
         {
             if transfer.cursor == next {
-                // It was sent already. This answers a chunk that arrived twice, and another answer
-                // to it would be sent twice for ever. If the chunk was lost, the retry sends it.
+                // The wanted chunk is under way already, so this is a second answer, to a chunk
+                // that arrived twice. Sending the chunk again would make all later ones travel
+                // twice too. If it was lost, the retry sends it.
                 return;
             }
             transfer.reading = false;
@@ -158,8 +169,10 @@ impl Raft {
         }
     }
 
+    /// Handles a chunk from the leader: gives it to the worker, or asks for the one that is due.
     pub(super) fn on_snapshot(&mut self, from: NodeId, point: SnapshotMeta, chunk: Chunk, fx: &mut Fx) {
-        // The log could not continue after such an index.
+        // No leader has a snapshot of a later term than its own. And after an incredibly high index
+        // the log could not continue.
         if point.term > self.term || point.index.0 > credible_max(self.log.last().index.0) {
             fx.note("raft.nonsense", 1);
             return;
@@ -183,9 +196,10 @@ impl Raft {
             // The last chunk is being installed: this message was sent before the leader could
             // know.
             Some(installing) if installing.is_at_last_chunk() => return,
-            // The worker's answer names the point alone. Until it is there, no snapshot of the same
-            // point begins, even if another leader sends it.
+            // The worker's answer identifies a snapshot only by its point. So until it has
+            // answered, no chunk of the same point is taken, even if another leader sends it.
             Some(installing) if installing.busy.is_some() && installing.point == point => return,
+            // The chunk belongs to the snapshot that is being installed.
             Some(installing) if installing.term == self.term && installing.point == point => {
                 if installing.expected != chunk.cursor {
                     let next = Some(installing.expected.clone());
@@ -193,11 +207,13 @@ impl Raft {
                     return;
                 }
             }
+            // A first chunk begins a new installation, in place of any other.
             _ if begins => {
                 let expected = Bytes::new();
                 let term = self.term;
                 self.installing = Some(SnapshotInstall { term, point: point.clone(), expected, busy: None });
             }
+            // The chunk is from the middle of an unknown snapshot, so the leader must begin again.
             _ => {
                 self.request_chunk(point.index, Some(Bytes::new()), fx);
                 return;
@@ -216,6 +232,8 @@ impl Raft {
         }
     }
 
+    /// Handles a chunk that the worker has stored. `next` is `None` after the last one, when the
+    /// snapshot has replaced the state machine.
     fn on_installed(&mut self, cx: &Context<'_>, point: &SnapshotMeta, next: Option<Bytes>, fx: &mut Fx) {
         let Some(installing) = self.installing.as_mut().filter(|installing| installing.point == *point)
         else {
@@ -236,6 +254,8 @@ impl Raft {
         self.follow_configuration(cx, fx);
         if let Some(leader) = self.leader {
             let message = Message::SnapshotProgress { term: self.term, index: point.index, next: None };
+            // The answer acknowledges the entries up to `point`, so it waits for the new base's
+            // write.
             let base = self.base_ticket;
             fx.hold(base, |fx| self.send(leader, message, fx));
         }
@@ -281,7 +301,7 @@ impl Raft {
         let mut base =
             self.log.tail_before(point.index, config.retained_entries_max, config.retained_bytes_max);
         if let Some(needed) = self.needed_by_snapshots().filter(|needed| *needed < base) {
-            // Keep as much of it as the bound allows.
+            // Keep as many of the entries that these followers need as the larger bound allows.
             let lowest = self.log.tail_before(point.index, usize::MAX, config.catch_up_bytes_max);
             base = base.min(needed.max(lowest));
         }
@@ -312,8 +332,9 @@ impl Raft {
         self.write_base(Write::Base(self.log.base_meta()), fx);
     }
 
-    /// The last entry that all followers have which receive a snapshot or catch up after one. A
-    /// follower whose connection broke does not count: it may never return.
+    /// The highest base at which the log still serves all followers that receive a snapshot or
+    /// catch up after one; `None` if there are none. A follower whose connection broke does not
+    /// count: it may never return.
     fn needed_by_snapshots(&self) -> Option<Index> {
         let up = self.as_leader()?.progress.values().filter(|progress| !progress.down);
         let transfers = up.filter_map(|progress| match &progress.mode {

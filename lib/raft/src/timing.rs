@@ -6,19 +6,23 @@
 //! - **A follower suspects its leader** after [`Timing::silence`], or soon after both connections
 //!   to it have closed. If the node has lost a majority of its links, the network is the likelier
 //!   cause, and it waits for `election_least`. A timer that fires late is armed once more, because
-//!   this node itself has stood still. The time in which parts of a large message arrive is no
-//!   silence, up to `election_least`.
+//!   this node itself has *stood still*: its process or its host was paused. The time in which
+//!   parts of a large message arrive is no silence, up to `election_least`.
 //! - **Rivals do not split the votes.** Followers suspect their leader at the same moment, without
 //!   a random wait. So a node that grants a pre-vote stands back, unless it is a pre-candidate with
-//!   a better log or id. It does so once in a term, in case the rival cannot win.
+//!   a better log or id. To *stand back* is to wait as a follower while the rival tries. It does so
+//!   once in a term, in case the rival cannot win.
 //! - **The wait for an election begins when the vote is durable**, and lasts [`Timing::election`].
 //!   A long wait shrinks with the round trip. Its timer fires after each `election_most`, which is
-//!   the moment to measure again.
-//! - **A leader announces heartbeats at rest**, by the flag `quiesce`.
+//!   the moment to measure again (`long_wait.rs`).
+//! - **A leader announces heartbeats at rest**, by the flag `quiesce`. These are the slower
+//!   heartbeats of an idle group ([`Config::heartbeat_at_rest`]).
 //! - **Entries are not sent twice** unless the follower lacks them: see `replication.rs`.
 //!
 //! Without a pre-vote a false suspicion would depose the leader, and leases need the full timeout.
-//! In both cases the leader is suspected as without a detector.
+//! In both cases the detector *has no say*, and the leader is suspected as without a detector. The
+//! other modules call the methods here first, and use the fixed timeouts if one returns `false` or
+//! `None`.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -27,7 +31,8 @@ use synod_machine::{Context, Mono, NodeId};
 
 use super::{Config, EntryId, Fx, Raft, State, Timer};
 
-/// The wait for further news after a connection has closed, as a share of the heartbeat interval.
+/// The heartbeat interval divided by this is the *grace*: the wait for further news after a
+/// connection has closed.
 const GRACE_DIVISOR: u32 = 10;
 
 /// How often the wait between two pre-votes doubles at most.
@@ -37,13 +42,15 @@ const DOUBLINGS_MAX: u32 = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Timing {
-    /// The silence after which the leader is suspected. At most `election_least` of it counts.
+    /// The silence after which the leader is suspected. A value above `election_least` counts as
+    /// `election_least`.
     pub silence: Duration,
     /// Takes the place of `silence` while the leader sends heartbeats at rest.
     pub silence_at_rest: Duration,
     /// The time for which this node lets others stand first, because it would be a poor leader.
     pub reluctance: Duration,
-    /// The shortest wait for the result of an election. At least `election_least` counts.
+    /// The shortest wait for the result of an election. A value below `election_least` counts as
+    /// `election_least`.
     pub election: Duration,
     /// The round trip within which a majority answers.
     pub round_trip: Duration,
@@ -71,19 +78,21 @@ pub(super) struct Adaptive {
     timing: Timing,
     /// When the timer of a leader's heartbeat, or of a follower's suspicion, should fire.
     due: Option<Mono>,
-    /// The last heartbeat that this node has sent or received was one at rest.
+    /// Whether the last heartbeat that this node has sent or received was one at rest.
     pub is_at_rest: bool,
-    /// A late timer was armed again since the leader's last message.
+    /// Whether a late timer was armed again since the leader's last message. That happens only
+    /// once.
     is_excused: bool,
     /// Since when the link to the leader is down.
     link_lost: Option<Mono>,
-    /// A majority of the links was down since the leader's last message.
+    /// Whether a majority of the links was down since the leader's last message.
     doubts_network: bool,
-    /// The last leader, which is not expected to vote.
+    /// The leader that was heard last, which may be the present one. If there is an election, it is
+    /// not expected to vote.
     former_leader: Option<NodeId>,
     /// The term in which this node has stood back for a rival.
     yielded_in: Option<super::Term>,
-    /// The pre-votes since the last leader or the last new link.
+    /// The number of pre-votes since a leader was last heard, or a link last came up.
     pre_votes: u32,
     /// When the last pre-vote began.
     pre_voted_at: Option<Mono>,
@@ -149,13 +158,14 @@ impl Raft {
         }
     }
 
-    /// The time that a transfer needs beside the catching up of its target.
+    /// The time that the election in a transfer of leadership needs, once the target has caught up:
+    /// a round trip and a sync, twice. Zero without a [`Timing`].
     pub(super) fn election_time(&self) -> Duration {
         let Some(timing) = self.timing() else { return Duration::ZERO };
         timing.round_trip.saturating_add(timing.sync).saturating_mul(2)
     }
 
-    /// The state, if the detector decides when the leader is suspected.
+    /// The adaptive state, if the detector has a say in when the leader is suspected.
     fn detection(&self) -> Option<&Adaptive> {
         let has_a_say = self.config.pre_vote && self.config.lease_drift_ppm.is_none();
         if has_a_say { self.adaptive.as_ref() } else { None }
@@ -165,6 +175,7 @@ impl Raft {
         (self.config.heartbeat / GRACE_DIVISOR).max(Duration::from_nanos(1))
     }
 
+    /// The silence after which the leader is suspected.
     fn silence_max(&self, adaptive: &Adaptive) -> Duration {
         let Timing { silence, silence_at_rest, .. } = adaptive.timing;
         let silence = if adaptive.is_at_rest { silence_at_rest } else { silence };
@@ -175,12 +186,15 @@ impl Raft {
         }
     }
 
-    /// When this follower suspects its leader, unless something happens. `None` without a leader.
+    /// When this follower suspects its leader, unless something happens. `None` without a leader,
+    /// or if the detector has no say.
     fn suspects_at(&self, cx: &Context<'_>) -> Option<Mono> {
         let adaptive = self.detection()?;
         let leader = self.leader?;
         let limit = self.silence_max(adaptive);
-        // A large message fills its link, and the link then drops heartbeats.
+        // A large message fills its link, and the link then drops heartbeats. So the limit is
+        // extended by `busy`, the part of the silence until the last part of such a message
+        // arrived.
         let silence = cx.now.since(self.contact.silent_since);
         let busy = cx.credit.since_last_part(leader).map(|age| silence.saturating_sub(age));
         let allowed = (limit + busy.unwrap_or_default()).min(self.config.election_least);
@@ -189,7 +203,8 @@ impl Raft {
             return Some(by_silence);
         }
         let Some(lost) = adaptive.link_lost else { return Some(by_silence) };
-        // A leader whose own connection is open runs. But it cannot hear this node.
+        // This node's connection to the leader is down. If the leader's own connection is open, the
+        // leader runs, but cannot hear this node. If both are closed, it has probably crashed.
         let wait = if cx.credit.is_connected_from(leader) { limit } else { self.grace() };
         Some(by_silence.min(lost + wait))
     }
@@ -200,7 +215,8 @@ impl Raft {
         if self.quiescent {
             return None;
         }
-        // Followers notice a failure at nearly the same time.
+        // Followers notice a failure at nearly the same time. One that is about to suspect the
+        // leader must not refuse the pre-vote of another that was slightly quicker.
         Some(suspects_at > cx.now + self.grace())
     }
 
@@ -208,7 +224,8 @@ impl Raft {
     fn time_to_campaign(&self, cx: &Context<'_>) -> Option<Duration> {
         let adaptive = self.detection()?;
         let suspects_at = self.suspects_at(cx)?;
-        // A leader that is heard, but cannot hear, would cause a pre-vote with each message.
+        // Without a pause between pre-votes, a leader that is heard but cannot hear would cause one
+        // with each message.
         let repeats_at = adaptive.pre_voted_at.map_or(Mono::ZERO, |at| at + self.silence_max(adaptive));
         Some((suspects_at + adaptive.timing.reluctance).max(repeats_at).since(cx.now))
     }
@@ -218,7 +235,8 @@ impl Raft {
         let Some(mut wait) = self.time_to_campaign(cx) else { return false };
         let is_trusted = self.suspects_at(cx).is_some_and(|at| at > cx.now);
         if is_trusted && self.detection().is_some_and(|adaptive| adaptive.link_lost.is_some()) {
-            // No input reports that the leader's own connection has closed.
+            // No input reports that the leader's own connection has closed, so the timer polls for
+            // that.
             wait = wait.min(self.grace());
         }
         self.arm_watched(cx, Timer::Election, wait, fx);
@@ -232,15 +250,17 @@ impl Raft {
         fx.arm(timer, wait..=wait);
     }
 
-    /// Handles the election timer of a voter, which has fired `late`. Returns false if the fixed
-    /// timeouts decide.
+    /// Handles the election timer of a voter, which has fired with the delay `late`. Returns false
+    /// if the fixed timeouts decide.
     pub(super) fn on_adaptive_timer(&mut self, cx: &Context<'_>, late: Duration, fx: &mut Fx) -> bool {
         let Some(adaptive) = &self.adaptive else { return false };
         if self.leader.is_none() {
             let rest = self.config.election_least.saturating_sub(self.leader_silence(cx.now));
             if self.vote.is_some() && self.hard_state.pending.is_some() {
+                // This node's vote is not durable yet, so the election has not really begun.
                 self.arm_randomized_election(fx);
             } else if adaptive.doubts_network && adaptive.former_leader.is_some() && !rest.is_zero() {
+                // The leader may be well and the network at fault, so it gets the full timeout.
                 self.arm_election_timer(rest..=rest, fx);
             } else {
                 return false;
@@ -250,12 +270,14 @@ impl Raft {
         let Some(wait) = self.time_to_campaign(cx) else { return false };
         let Config { heartbeat, heartbeat_at_rest, .. } = self.config;
         if !wait.is_zero() {
+            // It is too early to stand, for example because the leader was heard meanwhile.
             self.arm_suspicion(cx, fx);
         } else if let Some(adaptive) = &mut self.adaptive
             && late > heartbeat
             && !adaptive.is_excused
         {
-            // The leader's messages may wait in a socket, or its machine has stood still too.
+            // This node has stood still. The leader's messages may wait in a socket, or its host
+            // has stood still too. So it gets the time of one more heartbeat.
             adaptive.is_excused = true;
             self.arm_watched(cx, Timer::Election, heartbeat_at_rest.unwrap_or(heartbeat), fx);
         } else {
@@ -266,7 +288,7 @@ impl Raft {
         true
     }
 
-    /// Restarts the wait for an election, now that this node's vote can leave.
+    /// Restarts the wait for an election, now that this node's vote is durable and can be sent.
     pub(super) fn on_vote_durable(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.adaptive.is_some() && self.leader.is_none() && self.vote.is_some() {
             self.contact.silent_since = cx.now;
@@ -279,6 +301,7 @@ impl Raft {
     /// Notes a message of the leader.
     pub(super) fn note_contact(&mut self, cx: &Context<'_>, leader: NodeId) {
         let Some(adaptive) = &mut self.adaptive else { return };
+        // Without `Config::suspicion`, a broken link is no reason to suspect the leader.
         let is_down = self.config.suspicion.is_some() && self.down.contains(&leader);
         if adaptive.former_leader != Some(leader) {
             adaptive.former_leader = Some(leader);
@@ -312,6 +335,7 @@ impl Raft {
             adaptive.link_lost = (!up && self.config.suspicion.is_some()).then_some(cx.now);
         }
         if up && matches!(self.state, State::PreCandidate(_)) {
+            // The new link may complete a majority, so the next pre-vote comes soon.
             adaptive.pre_votes = 0;
             let round = self.round_time();
             self.arm_election_timer(round / 2..=round, fx);
@@ -348,7 +372,9 @@ impl Raft {
         true
     }
 
-    /// Lets a rival go first, or asks it again if only this node can win.
+    /// Called after this node has answered the pre-vote of `rival`, whose log ends with `last`. If
+    /// it has `granted` it, it may stand back. If it has refused it and is a pre-candidate itself,
+    /// it asks the rival again for its pre-vote.
     pub(super) fn meet_rival(&mut self, rival: NodeId, last: EntryId, granted: bool, fx: &mut Fx) {
         let Some(adaptive) = self.detection() else { return };
         let stands_back = match &self.state {
@@ -371,7 +397,8 @@ impl Raft {
             && !granted
             && votes.get(&rival) == Some(&false)
         {
-            // It has refused because it still trusted the leader.
+            // The rival has refused this node while it still trusted the leader. Its own pre-vote
+            // shows that it no longer does.
             votes.remove(&rival);
             self.request_pre_vote(rival, fx);
         }
@@ -387,8 +414,8 @@ impl Raft {
         };
         let is_refused = votes.values().any(|granted| !granted);
         if is_refused && !configuration.voters.union(&configuration.outgoing).any(is_awaited) {
-            // The estimate may be from a stall that has ended. This election has just taken a
-            // whole round trip, which bounds it.
+            // The estimate of the round trip may be from a stall that has ended. This election has
+            // just taken a whole round trip, which bounds it.
             let measured = cx.now.since(self.contact.silent_since).saturating_mul(2);
             let round = self.round_time().min(measured.saturating_add(self.config.election_least));
             // A rival may still win, with a vote that waits for its sync.

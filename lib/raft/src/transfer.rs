@@ -4,12 +4,12 @@
 //! which starts an election at once. The successor's requests for votes are marked, so that voters
 //! grant them although the leader is alive.
 //!
-//! A leader with a [`Timing`](super::Timing) sends the request right behind the last entries, which
-//! saves a round trip and a sync in which nobody can write. If they are lost, the election may
-//! fail.
+//! A leader with a [`Timing`](super::Timing) sends `TimeoutNow` right behind the last entries,
+//! without waiting for their acknowledgement, which saves a round trip and a sync in which nobody
+//! can write. If they are lost, the election may fail.
 //!
-//! The request may be delayed, so the successor may start its election at any later time. Therefore
-//! the leader has no lease for the rest of its term, even if the transfer is given up.
+//! `TimeoutNow` may be delayed, so the successor may start its election at any later time.
+//! Therefore the leader has no lease for the rest of its term, even if the transfer is given up.
 
 use synod_machine::{Context, NodeId, RequestId};
 
@@ -42,17 +42,20 @@ impl Raft {
         }
         self.wake(cx, fx);
         self.leadership_transfer = Some(LeadershipTransfer { id, target, is_sent: false });
-        // After an election timeout others would start elections.
+        // The transfer is given up after an election timeout, when others would start elections,
+        // plus the time that the target's own election needs.
         let patience = self.config.election_least.saturating_add(self.election_time());
         fx.arm(Timer::Transfer, patience..=patience);
         self.send_appends(cx, target, fx);
         self.advance_transfer(cx, target, fx);
     }
 
-    /// Sends `TimeoutNow` to the successor once it has all entries.
+    /// Sends `TimeoutNow` to the successor once it has all entries. It does nothing unless `from`
+    /// is the target of a transfer.
     pub(super) fn advance_transfer(&mut self, cx: &Context<'_>, from: NodeId, fx: &mut Fx) {
         let last = self.log.last().index;
-        // Behind a long queue, the request would arrive after the transfer was given up.
+        // Whether `TimeoutNow` may follow entries that are not acknowledged yet. Behind a long
+        // queue, it would arrive after the transfer was given up.
         let trusts_link = self.adaptive.is_some() && cx.credit.transit(from) < self.config.election_least / 2;
         let is_ready = self.progress_mut(from).is_some_and(|progress| {
             let is_sent = matches!(progress.mode, Mode::Replicate(_)) && progress.next > last;

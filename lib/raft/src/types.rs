@@ -97,7 +97,7 @@ pub struct Chunk {
 pub enum Command {
     /// Append a command to the log. Only a leader accepts it.
     Propose(Bytes),
-    /// Append several commands in one write. All or none are accepted.
+    /// Append several commands together. All or none are accepted.
     ProposeBatch(Vec<Bytes>),
     /// Append only if this node leads in exactly this term. This serves decisions that depend on
     /// being the leader, such as ending a lease.
@@ -105,8 +105,9 @@ pub enum Command {
     /// Request an index to read at: a state that includes it is current (thesis, section 6.4). A
     /// follower forwards the request to the leader.
     ReadIndex,
-    /// Wake an idle group. This serves requests that this node does not see, such as a proposal
-    /// that was sent to the leader directly: only an awake group notices that its leader is gone.
+    /// Wake an idle group, which has stopped its timers. This serves requests that this node does
+    /// not see, such as a proposal that was sent to the leader directly: only an awake group
+    /// notices that its leader is gone.
     Wake,
     /// Transfer leadership to this voter.
     Transfer(NodeId),
@@ -301,10 +302,11 @@ pub enum Timer {
     CheckQuorum,
     /// A transfer of leadership took too long.
     Transfer,
-    /// An append or a chunk sent to this peer may be lost. With a leader's own id: the entries for
-    /// learners have waited long enough.
+    /// An append or a chunk sent to this peer may be lost. With a leader's own id, it means that
+    /// the entries which are held back for learners have waited long enough.
     Retry(NodeId),
-    /// The leader has not answered a forwarded read. At a leader: a round for reads is due or late.
+    /// The leader has not answered a forwarded read. At a leader, it means that a round of
+    /// heartbeats for reads is due or late.
     Read,
 }
 

@@ -22,11 +22,12 @@ use super::{
 
 /// The format version that this code writes, and the only one that it reads.
 pub const WIRE_VERSION: u8 = 1;
-/// Members in one set of a configuration.
+/// The most members in one set of a configuration.
 pub const SET_MEMBERS_MAX: usize = 1024;
-/// Entries in one message or write.
+/// The most entries in one message or write.
 pub const ENTRIES_MAX: usize = 1 << 20;
-/// The bytes with which a message of a recovery begins, as a [`PeerMessage`].
+/// The bytes with which a [`PeerMessage::Recovery`] begins. Such messages serve a node that has
+/// lost data (`recovery.rs`).
 const RECOVERY_PREFIX: [u8; 2] = [WIRE_VERSION, message_tag::RECOVERY];
 
 /// The byte after the version of a [`Message`].
@@ -45,7 +46,7 @@ mod message_tag {
     pub const SNAPSHOT_PROGRESS: u8 = 11;
     pub const TIMEOUT_NOW: u8 = 12;
     pub const OUTDATED: u8 = 13;
-    /// Reserved: a whole message of a recovery follows.
+    /// No `Message` has this tag. In a `PeerMessage`, a whole `RecoveryMessage` follows it.
     pub const RECOVERY: u8 = 14;
 }
 
@@ -380,6 +381,7 @@ impl Input {
         }
     }
 
+    /// Reads the rest of a message, after its tag and its term.
     fn message(&mut self, kind: u8, term: Term) -> Result<Message, WireError> {
         Ok(match kind {
             message_tag::VOTE => {
@@ -455,7 +457,8 @@ impl Input {
         Err(WireError::TooLarge)
     }
 
-    /// Reads a count of items that take at least `each` bytes, which the remaining bytes bound.
+    /// Reads a count of at most `max` items. Each takes at least `each` bytes, so a count for which
+    /// the remaining bytes are too few is refused.
     fn count(&mut self, each: usize, max: usize) -> Result<usize, WireError> {
         let count = usize::try_from(self.number()?).map_err(|_| WireError::TooLarge)?;
         if count > max {

@@ -18,7 +18,7 @@ pub struct History {
     log: BTreeMap<Slot, (NodeId, Value)>,
     /// The last slot that each node has reported since its last start.
     reported: BTreeMap<NodeId, Slot>,
-    /// The last slot that any node had reported when each read arrived.
+    /// For each unanswered read, the last slot that any node had reported when it arrived.
     reads: BTreeMap<RequestId, Slot>,
 }
 
@@ -38,12 +38,12 @@ impl History {
         self.reported.get(&node).copied().unwrap_or_default()
     }
 
-    /// A node starts, with a state machine that includes the log up to `slot`.
+    /// Notes that a node starts, with a state machine that includes the log up to `slot`.
     pub fn started(&mut self, node: NodeId, slot: Slot) {
         self.reported.insert(node, slot);
     }
 
-    /// A node reports something.
+    /// Checks and notes a node's report.
     ///
     /// # Errors
     /// The property that does not hold: `prefix` or `agreement`.
@@ -62,7 +62,8 @@ impl History {
         }
     }
 
-    /// Prefix and agreement (Lamport 2001, section 2.1, for each slot).
+    /// Checks one reported value for prefix and agreement (Lamport 2001, section 2.1, for each
+    /// slot).
     fn entry(&mut self, node: NodeId, entry: &Entry) -> Result<(), BrokenInvariant> {
         let expected = self.reported(node).next();
         if entry.slot != expected {
@@ -79,12 +80,12 @@ impl History {
         Ok(())
     }
 
-    /// A client's read arrived at a node when [`History::chosen`] was `chosen`.
+    /// Notes that a client's read arrived at a node when [`History::chosen`] was `chosen`.
     pub fn asked(&mut self, read: RequestId, chosen: Slot) {
         self.reads.insert(read, chosen);
     }
 
-    /// A node answers a read.
+    /// Checks a node's answer to a read, which names the slot to read at.
     ///
     /// # Errors
     /// `linearizable reads`, if more was chosen when the read arrived (Herlihy and Wing 1990).
@@ -99,7 +100,8 @@ impl History {
     }
 }
 
-/// The history of an implementation's description: its own, and that of the log.
+/// The `Describe::History` of an implementation: one history for its own invariants, and one for
+/// those of the log.
 #[derive(Clone, Debug, Default)]
 pub struct Histories<H> {
     /// The history for the implementation's own invariants.
@@ -128,6 +130,7 @@ impl<H> Histories<H> {
                     self.reports.push((node, report));
                 }
             }
+            // A step is observed after its events, so its reports are complete by then.
             _ => {
                 for (node, report) in self.reports.drain(..) {
                     self.log.report(node, &report)?;

@@ -38,8 +38,8 @@
 //! # What is left out
 //!
 //! The interface lacks features of only one implementation, such as the transfer of Raft's
-//! leadership. How a snapshot's bytes travel differs as well: Raft's node leaves them to its
-//! worker, that of Multi-Paxos has them.
+//! leadership. How a snapshot's bytes travel differs as well: a Raft node leaves them to its
+//! worker, and a Multi-Paxos node holds them itself.
 
 pub mod invariants;
 mod raft;
@@ -103,8 +103,8 @@ fn joined(items: impl Iterator<Item = impl ToString>) -> String {
 pub struct Entry {
     /// Its position in the log.
     pub slot: Slot,
-    /// Distinguishes it from another leader's value in the same slot: Raft's term. 0 where an
-    /// answer names no ballot.
+    /// Distinguishes it from another leader's value in the same slot: Raft's term. It is 0 in
+    /// Multi-Paxos, which never answers with [`Answer::Proposed`].
     pub ballot: u64,
     /// The value.
     pub value: Value,
@@ -124,7 +124,8 @@ pub enum Report {
 pub enum Answer {
     /// The command is chosen in this slot, for good.
     Chosen(Slot),
-    /// The leader has the command in this slot. It is chosen if the value of that ballot is.
+    /// The leader has the command in this slot. It is chosen if the [`Entry`] that is later
+    /// reported for the slot has this ballot.
     Proposed {
         /// The slot.
         slot: Slot,
@@ -143,7 +144,8 @@ pub enum Answer {
     Unknown,
 }
 
-/// The configuration of a whole group, for the descriptions of both implementations.
+/// The configuration of a whole group, with which both implementations of `Describe` boot their
+/// nodes.
 #[derive(Clone, Debug)]
 pub struct GroupConfig<C> {
     /// The options of each node.
@@ -175,8 +177,8 @@ pub trait ReplicatedLog: Machine {
     /// The request to change the members that choose values.
     fn change_members(members: BTreeSet<NodeId>) -> Self::Command;
 
-    /// The notice that `state` is a snapshot of the state machine, which includes the log up to
-    /// `slot`. `None` if this node no longer knows that slot.
+    /// The command which tells this node that `state` is a snapshot of the state machine, which
+    /// includes the log up to `slot`. `None` if this node no longer knows that slot.
     fn compact(&self, slot: Slot, state: &Bytes) -> Option<Self::Command>;
 
     /// The meaning of a reply.

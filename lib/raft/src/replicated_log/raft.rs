@@ -21,7 +21,7 @@ impl ReplicatedLog for Raft {
         Command::Configure { voters: members, learners: BTreeSet::new() }
     }
 
-    /// The state stays with the node's worker.
+    /// The state is not needed: the node's worker reads snapshots from the state machine itself.
     fn compact(&self, slot: Slot, _: &Bytes) -> Option<Command> {
         let index = Index(slot.0);
         let term = self.log().term(index)?;
@@ -67,7 +67,7 @@ fn entry(entry: &crate::Entry) -> Entry {
     let value = match &entry.payload {
         Payload::Noop => Value::Noop,
         Payload::Command(command) => Value::Commands(alloc::vec![command.clone()]),
-        // During a joint phase, the voters to come.
+        // During a joint phase, these are the new voters.
         Payload::Configuration(configuration) => Value::Members(configuration.voters.clone()),
     };
     Entry { slot: Slot(entry.index.0), ballot: entry.term.0, value }
