@@ -17,14 +17,17 @@ const NUMBER_MAX: u32 = 999_999_999;
 const FOUNDERS_MAX: u32 = 64;
 const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3600);
 
-/// The settings of a node. One without data joins the group that its seeds belong to.
+/// The settings of a node. A node without data joins the group that its *seeds* belong to, which
+/// are the addresses of other nodes.
 #[derive(Clone)]
 #[must_use]
 pub struct Config {
+    /// The settings of the runtime. Its id is a placeholder until the start.
     run: synod_run::Config,
     number: u32,
     data: PathBuf,
     settings: Settings,
+    /// How long a request waits for its result.
     timeout: Duration,
 }
 
@@ -33,6 +36,7 @@ impl Config {
     /// its snapshot in the directory `data`, and listens on a free port of the loopback address.
     pub fn new(group: &str, number: u32, data: impl Into<PathBuf>) -> Config {
         let data = data.into();
+        // The runtime needs a call of `discover` at every node of the group, even without seeds.
         let run = synod_run::Config::new(group, NodeId(0)).data(&data).discover([""; 0]).ordered_links();
         let settings =
             Settings { founders: 0, election_timeout: Duration::from_secs(1), snapshot_after_bytes: 4 << 20 };
@@ -47,8 +51,8 @@ impl Config {
         self
     }
 
-    /// Adds the `HOST:PORT` of other nodes. The names are resolved and asked for as long as the
-    /// node runs. It may be among them itself.
+    /// Adds the `HOST:PORT` of other nodes. For as long as the node runs, it resolves these names
+    /// and asks who listens there. Its own address may be among them.
     pub fn seeds(self, seeds: impl IntoIterator<Item = impl ToString>) -> Config {
         Config { run: self.run.discover(seeds), ..self }
     }
@@ -86,8 +90,8 @@ impl Config {
         self
     }
 
-    /// Sets the least growth of the log between two snapshots. The default is 4 MiB. For a large
-    /// state it is a quarter of the last snapshot.
+    /// Sets the least growth of the log between two snapshots. The default is 4 MiB. If a quarter
+    /// of the last snapshot is more, that counts instead.
     pub fn snapshot_after(mut self, bytes: u64) -> Config {
         self.settings.snapshot_after_bytes = bytes;
         self
@@ -102,6 +106,9 @@ impl Config {
     where
         S: StateMachine<Command: Send, Output: Send> + Send + Sync + 'static,
     {
+        // The runtime's id names a disk: the member's number, followed by random digits. A
+        // directory that was used before keeps its id. The anonymous configuration only supplies a
+        // random number.
         let random = synod_run::Config::anonymous("", [""; 0]).id().0 % IDS_PER_NUMBER;
         let new = NodeId(u64::from(self.number) * IDS_PER_NUMBER + random);
         self.run = self.run.with_id(synod_run::saved_id(&self.data).unwrap_or(new));
@@ -114,6 +121,7 @@ impl Config {
             self.run.start_with_worker(member, replica).map_err(|error| Error::Start(error.to_string()))?;
         let node = Replicated { node, state, timeout: self.timeout };
 
+        // The member's first event says whether its state could be loaded.
         let loaded = node.node.events().wait(Duration::MAX).map_err(|error| node.explain(error))?;
         match loaded {
             Ok(()) => Ok(node),

@@ -1,12 +1,16 @@
 //! A digest of any value with serde's derives. It is the same for equal hash maps and hash sets,
 //! whatever their order, and on every platform.
+//!
+//! The replicas compare such digests of their states (`member/comparison.rs`). [`Digest`] is a
+//! serializer that turns a value into a sequence of 64-bit *words*, and mixes each into a sum. The
+//! items of a map or a set are hashed one by one and added up, so that their order does not count.
 
 use std::fmt::{self, Display};
 
 use serde::ser::{self, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// `None` if the value refuses to be serialized.
+/// The digest of a value. `None` if the value refuses to be serialized.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Option<u64> {
     let mut digest = Digest::default();
     value.serialize(&mut digest).ok()?;
@@ -30,11 +34,13 @@ impl Digest {
         Ok(())
     }
 
+    /// Mixes in the word that begins a compound value, and returns the serializer for its parts.
     fn begin(&mut self, word: u64) -> Result<&mut Self, fmt::Error> {
         self.word(word)?;
         Ok(self)
     }
 
+    /// Mixes in one word for all items, which does not depend on their order.
     fn unordered(&mut self, items: impl IntoIterator<Item: Serialize>) -> Done {
         let mut total = Unordered { outer: self, total: 0, key: 0 };
         for item in items {
@@ -44,6 +50,7 @@ impl Digest {
     }
 }
 
+/// Defines the serializer's methods for the values that become a single word.
 macro_rules! words {
     ($($method:ident($value:ident: $type:ty) => $word:expr;)+) => {
         $(fn $method(self, $value: $type) -> Done { self.word($word) })+
@@ -152,6 +159,7 @@ impl<'a> ser::Serializer for &'a mut Digest {
     }
 }
 
+/// Implements the serializers of compound values whose parts count in their order.
 macro_rules! in_order {
     ($($trait:ident::$method:ident($($name:ty)?);)+) => {$(
         impl ser::$trait for &mut Digest {

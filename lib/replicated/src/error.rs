@@ -15,10 +15,11 @@ pub enum Error {
     /// The request was not taken, or its output is lost.
     #[error(transparent)]
     Request(#[from] replicated::Error),
-    /// No result has arrived within this time. The request may still take effect.
+    /// No result has arrived within this time, and the node had these problems then. The request
+    /// may still take effect.
     #[error("no result within {0:?}{causes}", causes = causes(.1))]
     TimedOut(Duration, Vec<Problem>),
-    /// The group has no member of this number, or it has no vote yet.
+    /// The group has no member of this number, or the member is to lead and has no vote yet.
     #[error("the group has no such member: {0}")]
     NoSuchMember(u32),
     /// The member is the only one with a vote.
@@ -36,6 +37,7 @@ fn causes(problems: &[Problem]) -> String {
     problems.iter().map(|problem| format!("; {problem}")).collect()
 }
 
+/// The end of the text of [`Problem::Founding`], whose subject is a new group.
 fn founding(missing: &BTreeSet<u32>) -> String {
     if missing.is_empty() {
         return "begins when the founders have heard each other for some seconds".to_owned();
@@ -62,7 +64,7 @@ pub enum Problem {
     /// The node knows of no leader.
     #[error("there is no leader; check that a majority of the members runs")]
     NoLeader,
-    /// The leader, which this node is, does not hear from this member.
+    /// This node leads, and does not hear from this member.
     #[error("member {0} does not answer")]
     Silent(u32),
     /// A node with this number has answered for another group of the same name.
@@ -77,7 +79,7 @@ pub enum Problem {
     /// The last snapshot could not be written, sent or received. The log may grow meanwhile.
     #[error("cannot save or transfer a snapshot: {0}")]
     Snapshot(String),
-    /// The leader, which this node is, cannot decode a command of this member.
+    /// This node leads, and cannot decode a command of this member.
     #[error("member {0} sends a command that this program cannot decode; upgrade this node")]
     UnknownCommand(u32),
     /// A problem of the disk or the links. The leading digits of a node's id are its number.

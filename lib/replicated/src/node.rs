@@ -1,4 +1,7 @@
 //! [`Replicated`]: the handle of a running node.
+//!
+//! Its methods give commands to the [`Member`], which the runtime steps on another thread. Reads
+//! look directly at the state, which the handle shares with the replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,6 +24,7 @@ const CHANGE_TIME_MAX: Duration = Duration::from_secs(3600);
 pub struct Replicated<S: StateMachine<Command: Send, Output: Send> + 'static> {
     pub(crate) node: synod_run::Node<Member<S>>,
     pub(crate) state: Shared<S>,
+    /// How long a request waits for its result.
     pub(crate) timeout: Duration,
 }
 
@@ -59,7 +63,8 @@ impl Status {
         let others = members.members().filter(|id| *id != member.me);
         let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
 
-        // Messages for a replaced disk stay in their queue for a while.
+        // Messages for a removed or replaced node stay in their queue for a while, and that this
+        // node is unreachable is no problem.
         let is_former = |peer: NodeId| member.is_ready && !members.members().any(|id| id == peer);
         warnings.retain(|warning| !matches!(warning, Warning::Unreachable(peer) if is_former(*peer)));
         let mut problems = member.problems();
@@ -145,7 +150,7 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
     }
 
     fn change(&self, change: Change, member: u32) -> Result<(), Error> {
-        // The members that this node knows may be old.
+        // The members that this node knows may be outdated, and a read brings it up to date.
         self.ask(Command::Read, self.timeout)?;
         let limit = self.timeout.min(CHANGE_TIME_MAX);
         // The member answers by itself when the limit has passed.
@@ -174,6 +179,8 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
         self.node.counters()
     }
 
+    /// Gives the member a command, and waits for its reply. Only the reply to `Command::Apply` has
+    /// an output.
     fn ask(&self, command: Command<S::Command>, limit: Duration) -> Result<Option<S::Output>, Error> {
         self.node.call(command, limit).map_err(|error| self.explain(error))?
     }
@@ -186,6 +193,7 @@ impl<S: StateMachine<Command: Send, Output: Send> + 'static> Replicated<S> {
         async { replies?.next().await.map_err(|error| self.explain(error))? }
     }
 
+    /// Converts an error of the runtime. A timeout gets the node's problems as its likely causes.
     pub(crate) fn explain(&self, error: synod_run::Error) -> Error {
         match error {
             synod_run::Error::Overloaded => replicated::Error::Overloaded.into(),

@@ -1,5 +1,9 @@
 //! [`Replica`]: the worker that owns the state. It applies entries, and saves, sends and receives
 //! snapshots.
+//!
+//! It runs on its own thread, and does the [`Job`]s of the [`Member`] in their order. A *draft* is
+//! a snapshot's file while it is being written. A *session* is one process of a member, which
+//! numbers its batches of commands from 0.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -16,25 +20,29 @@ use crate::digest::digest;
 use crate::member::{Done, Job, Member, Saved};
 use crate::snapshot::{self, Archive, Draft, Header};
 
-/// The names of the two drafts.
+/// The names of the two drafts: that of this node's own snapshot, and that of the leader's.
 const OWN: &str = "new";
 const RECEIVED: &str = "received";
 const CHUNK_BYTES: u64 = if cfg!(test) { 256 } else { 1 << 20 };
 /// A snapshot up to this size is decoded as a test, which takes the memory of a second state.
 const TESTED_BYTES_MAX: u64 = 16 << 20;
 
-/// The state, which readers share. It is absent only while a snapshot replaces it.
+/// The state, which readers share. It is `None` only while a snapshot replaces it, or if that has
+/// failed.
 pub(crate) type Shared<S> = Arc<RwLock<Option<S>>>;
 
 pub(crate) struct Replica<S, A: Archive> {
     state: Shared<S>,
+    /// The last applied entry and the sessions, which the next snapshot will have as its header.
     header: Header,
     /// The session of this process.
     session: u64,
     pub archive: A,
+    /// The snapshot that is in the archive, if there is one.
     saved: Option<Saved>,
     /// The snapshot that each peer is reading, which a newer one must not interrupt.
     served: BTreeMap<NodeId, (Saved, A::File)>,
+    /// The leader's snapshot, as far as its chunks have arrived.
     receiving: Option<Draft<A>>,
 }
 
@@ -51,6 +59,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         }
     }
 
+    /// Loads the state at a start, and returns the snapshot if there is one. `base` is the entry
+    /// after which the log begins, or `None` if Raft has not written one yet.
     fn load(&mut self, base: Option<SnapshotMeta>, pieces: Vec<Piece>) -> io::Result<Option<Saved>> {
         self.archive.discard(OWN);
         self.archive.discard(RECEIVED);
@@ -58,6 +68,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
             let bytes = snapshot::verify(&mut file)?;
             self.replace_state(&mut file, bytes)?;
         } else if let (Some(base), Some(bytes)) = (&base, Piece::assemble(pieces)) {
+            // The first release kept its snapshots in the log, in pieces. Such a one becomes a
+            // file.
             let unfit =
                 |_| io::Error::other("the log has a state of another type; use the type that wrote it");
             let (applied, sessions, state) = postcard::from_bytes(&bytes).map_err(unfit)?;
@@ -77,7 +89,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Ok(self.saved.clone())
     }
 
-    /// The old state is dropped first, so that the two are never in memory together.
+    /// Loads the state from a snapshot's file of `bytes` bytes. The old state is dropped first, so
+    /// that the two are never in memory together.
     fn replace_state(&mut self, file: &mut A::File, bytes: u64) -> io::Result<Saved> {
         let mut state = write(&self.state);
         *state = None;
@@ -87,6 +100,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Ok(self.saved.insert(Saved(self.header.point.clone(), bytes)).clone())
     }
 
+    /// Applies committed entries, and takes a digest of the state at the index `mark`, if there is
+    /// one. An empty command is a mark for the comparison of the replicas, and changes nothing.
     fn apply(&mut self, entries: Vec<Entry>, mark: Option<Index>) -> Done<S::Output> {
         let mut outputs = Vec::new();
         let mut taken = None;
@@ -109,7 +124,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Done::Applied { index: self.header.applied, outputs, digest: taken }
     }
 
-    /// Returns the number and the outputs of a batch of this process.
+    /// Applies a batch if it is the next one of its session, so that a repeated batch is applied
+    /// only once. Returns its number and its outputs, if it was applied and is from this process.
     fn apply_batch(&mut self, bytes: &[u8]) -> Option<(u64, Vec<S::Output>)> {
         let Some(Batch { session, number, commands, .. }) = Batch::decode(bytes) else {
             let index = self.header.applied;
@@ -126,6 +142,7 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         (session == self.session).then_some((number, outputs))
     }
 
+    /// Saves the state as a snapshot at `point`, unless the archive has one that is as new.
     fn save(&mut self, point: SnapshotMeta) -> io::Result<Saved> {
         if let Some(saved) = self.saved.as_ref().filter(|Saved(known, _)| known.index >= point.index) {
             return Ok(saved.clone());
@@ -141,7 +158,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Ok(self.saved.insert(Saved(point, draft.bytes)).clone())
     }
 
-    /// A cursor is the offset in the file, and is empty for the first chunk.
+    /// Reads a chunk of the saved snapshot for a peer. A cursor is the offset in the file, and is
+    /// empty for the first chunk.
     fn read_chunk(&mut self, peer: NodeId, cursor: Bytes) -> io::Result<raft::Done> {
         if cursor.is_empty() {
             let opened = self.saved.clone().zip(self.archive.open()?);
@@ -156,7 +174,8 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
         Ok(raft::Done::Read { peer, point: point.clone(), chunk: Chunk { cursor, next, data: data.into() } })
     }
 
-    /// Returns the snapshot after its last chunk.
+    /// Adds a chunk to the leader's snapshot. After the last chunk it replaces the state, and
+    /// returns the snapshot.
     fn install(&mut self, Chunk { cursor, next, data }: &Chunk) -> io::Result<Option<Saved>> {
         if cursor.is_empty() {
             self.receiving = Some(Draft::new(self.archive.create(RECEIVED)?));
@@ -219,6 +238,7 @@ impl<S: StateMachine, A: Archive> Replica<S, A> {
     }
 }
 
+/// The offset in the file that a cursor names; `None` if the cursor is malformed.
 fn offset(cursor: &[u8]) -> Option<u64> {
     if cursor.is_empty() { Some(0) } else { cursor.try_into().ok().map(u64::from_be_bytes) }
 }

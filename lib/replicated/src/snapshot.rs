@@ -1,7 +1,10 @@
 //! The file of a snapshot, which is written and read as a stream.
 //!
-//! It has a name of its format, a [`Header`], the state and a CRC-32 of all these. The header and
-//! the state are MessagePack with the names of fields, so that a type can gain and lose fields.
+//! It consists of the name of its format, a [`Header`], the state and a CRC-32 of all these. The
+//! header and the state are MessagePack with the names of fields, so that a type can gain and lose
+//! fields.
+//!
+//! A snapshot is written as a *draft*, under another name, and then *published* by a rename.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,14 +21,15 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// A large file is synced in parts, so that no sync of the log has to wait for all of it.
 const SYNC_EVERY_BYTES: u64 = 16 << 20;
 
-/// All that follows from the log, besides the state.
+/// What a snapshot must keep besides the user's state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Header {
     /// The entry after which the log continues.
     pub point: SnapshotMeta,
     /// The last applied entry. Only data of the first release has it later than `point`.
     pub applied: Index,
-    /// The number of batches that were applied for each session.
+    /// The number of batches of commands that were applied, by the id of the session that sent
+    /// them. A session is one process of a member.
     pub sessions: BTreeMap<u64, u64>,
 }
 
@@ -35,7 +39,7 @@ pub(crate) trait Archive {
 
     /// The snapshot, if there is one. It stays readable when another replaces it.
     fn open(&self) -> io::Result<Option<Self::File>>;
-    /// An empty draft. Each name has one at a time.
+    /// Creates an empty draft with this name, in place of an earlier one.
     fn create(&self, draft: &str) -> io::Result<Self::File>;
     fn sync(file: &Self::File) -> io::Result<()>;
     /// Makes a draft the snapshot, durably.
@@ -94,6 +98,7 @@ impl<A: Archive> Draft<A> {
         Draft { file, bytes: 0, sum: crc32fast::Hasher::new() }
     }
 
+    /// Writes a whole snapshot, with its checksum at the end.
     pub(crate) fn encode(&mut self, header: &Header, state: &impl Serialize) -> io::Result<()> {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, &mut *self);
         out.write_all(&FORMAT)?;
@@ -102,7 +107,7 @@ impl<A: Archive> Draft<A> {
         self.write_all(&self.sum.clone().finalize().to_le_bytes())
     }
 
-    /// Whether the content ends with its checksum. The sum of such bytes is always the same.
+    /// Whether the content ends with its checksum. The CRC-32 of all such content is [`RESIDUE`].
     pub(crate) fn is_intact(&self) -> bool {
         self.sum.clone().finalize() == RESIDUE
     }
@@ -128,7 +133,8 @@ impl<A: Archive> Write for Draft<A> {
     }
 }
 
-/// The errors of the encoder name the error of the disk only as their source.
+/// The innermost cause of an error. The encoder's errors name the error of the disk only as their
+/// source.
 fn causes(error: impl std::error::Error + 'static) -> io::Error {
     let chain = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
     io::Error::other(chain.last().map(ToString::to_string).unwrap_or_default())

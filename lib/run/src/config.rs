@@ -1,4 +1,7 @@
 //! [`Config`]: the settings of a node, and the start of its threads.
+//!
+//! A node has three threads. `run-core` steps the machine (`driver.rs`) and runs the tasks of its
+//! links (`links.rs`), `run-disk` writes the log, and `run-worker` does the machine's jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,7 +33,8 @@ use crate::streams::{self, Dialer};
 const SECRET_BYTES_MIN: usize = 16;
 /// The most commands that wait for a machine.
 const COMMANDS_MAX: usize = 16_384;
-/// How often a node tries another free port, if one is taken for UDP.
+/// How often a node that may listen on any port tries another one, if the port that it got for TCP
+/// is taken for UDP.
 const BIND_RETRIES_MAX: usize = 20;
 
 /// The settings of a node.
@@ -40,7 +44,9 @@ pub struct Config {
     group: String,
     me: NodeId,
     listen: SocketAddr,
+    /// The fixed addresses of other nodes.
     peers: BTreeMap<NodeId, SocketAddr>,
+    /// The addresses from [`Config::seed`]. Those from [`Config::discover`] are in `names`.
     seeds: BTreeMap<NodeId, SocketAddr>,
     data: Option<PathBuf>,
     secret: Option<Vec<u8>>,
@@ -242,6 +248,8 @@ impl Config {
         drop(entered);
         let (links, arrivals, dials) = self.open_links(socket, address, durable)?;
 
+        // The driver gets notices from the other threads and commands from the handle. It sends
+        // requests to the disk, jobs to the worker, and events to the handle.
         let (notices, noticed) = mpsc::unbounded_channel();
         let (commands, submitted) = mpsc::channel(COMMANDS_MAX);
         let (disk, requests) = std::sync::mpsc::channel();
@@ -387,6 +395,7 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
 }
 
 /// Runs the tasks of the links. Returns only if the guard stops the node, or a task has panicked.
+/// The result is the reason.
 async fn serve(
     links: Arc<Links>,
     listener: tokio::net::TcpListener,
@@ -423,7 +432,7 @@ async fn serve(
     }
 }
 
-/// Stands in for the disk of a node that has none.
+/// Stands in for the disk of a node that has none. It reports each write as durable at once.
 fn discard(requests: &std::sync::mpsc::Receiver<Vec<disk::Request>>, mut synced: impl FnMut(Ticket, usize)) {
     let writes = requests.iter().flatten().filter_map(|request| match request {
         disk::Request::Write(write) => Some(write.len()),
@@ -458,7 +467,8 @@ fn work<M: Portable>(
         if count == 0 {
             may_have_idle_work = worker.idle(now(), &mut output);
         } else {
-            // The jobs may have left some, so the worker is asked before the thread sleeps.
+            // The jobs may have left background work, so the worker is asked before the thread
+            // sleeps.
             may_have_idle_work = true;
         }
         if notices.send(Notice::Worked(count, output)).is_err() {

@@ -15,16 +15,18 @@ use nix::sys::socket::{
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-/// A longer wait in the socket is more likely a step of the system's clock, and is not believed.
+/// A datagram that seems to have waited longer in the socket counts as not having waited, because a
+/// step of the system's clock is the likelier cause.
 const WAIT_MAX: Duration = Duration::from_millis(100);
 /// Room for a timestamp and a local address.
 const CONTROL_BYTES: usize = 128;
 
-/// A UDP socket for a standard protocol. It answers from the address that was asked, which clients
-/// insist on, and a plain socket does not do on a host with several addresses.
+/// A UDP socket for a standard protocol. It answers from the address to which the request was sent.
+/// Clients insist on that, and a plain socket does not ensure it on a host with several addresses.
 #[derive(Debug)]
 pub struct Datagrams {
     socket: UdpSocket,
+    /// The buffer for the kernel's control messages about a datagram.
     control: Vec<u8>,
 }
 
@@ -39,7 +41,7 @@ pub struct BlockingDatagrams {
     batch: VecDeque<(usize, Arrival)>,
 }
 
-/// A datagram whose wait is not known yet.
+/// A received datagram that the caller has not taken yet, so that its `waited` is still open.
 #[derive(Clone, Copy, Debug)]
 struct Arrival {
     datagram: Datagram,
@@ -57,9 +59,11 @@ pub struct Datagram {
     pub from: SocketAddr,
     /// How long it has at least waited since it reached this host.
     pub waited: Duration,
+    /// The address to which it was sent; `None` if the socket is bound to a single one.
     local: Option<Local>,
 }
 
+/// A local address, in the form in which `sendmsg` takes the source of a datagram.
 #[derive(Clone, Copy, Debug)]
 enum Local {
     V4(in_pktinfo),
@@ -90,7 +94,7 @@ impl Datagrams {
         }
     }
 
-    /// Receives a datagram that is known to wait, if there is one.
+    /// Receives a datagram without waiting; `None` if the socket is not known to have one.
     ///
     /// # Errors
     /// As for [`Datagrams::poll_receive`].
@@ -184,6 +188,8 @@ impl BlockingDatagrams {
     }
 }
 
+/// Makes the kernel report when each datagram arrived, and at which address if the socket is bound
+/// to all.
 fn ask_for_circumstances(socket: &std::net::UdpSocket) -> io::Result<()> {
     setsockopt(socket, sockopt::ReceiveTimestamp, &true)?;
     match socket.local_addr()? {
@@ -232,12 +238,13 @@ impl Arrival {
         for fact in message.cmsgs()? {
             match fact {
                 ControlMessageOwned::ScmTimestamp(at) => {
-                    // The kernel has rounded down.
+                    // The kernel has rounded down. Rounding up keeps `waited` a lower bound.
                     let micros = at.tv_usec() as u64 + 1;
                     arrived = Some(Duration::from_secs(at.tv_sec() as u64) + Duration::from_micros(micros));
                 }
                 ControlMessageOwned::Ipv4PacketInfo(local) => {
-                    // The route chooses the interface.
+                    // Only the local address is kept, so that the route chooses the answer's
+                    // interface.
                     let source = in_pktinfo { ipi_ifindex: 0, ipi_addr: in_addr { s_addr: 0 }, ..local };
                     datagram.local = Some(Local::V4(source));
                 }

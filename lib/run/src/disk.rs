@@ -1,4 +1,8 @@
 //! The data directory of a node, and the thread that writes its log.
+//!
+//! The directory has the file `owner`, which names the node and its group, the folder `log`, the
+//! file `addresses`, and the guard's `ledger` (`gate.rs`). Each write of the machine is one record
+//! of the log, and its ticket is the record's number.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -14,9 +18,12 @@ use synod_storage::wal::{Log, LogError, LogOptions, RecordNumber};
 use crate::encoding::decode;
 use crate::monitor::{Monitor, Warning};
 
+/// A request of the driver to the disk's thread.
 pub(crate) enum Request {
     Write(Vec<u8>),
+    /// The writes before this one are no longer needed.
     Forget(Ticket),
+    /// All learned addresses, to replace the saved ones.
     Addresses(BTreeMap<NodeId, SocketAddr>),
 }
 
@@ -53,7 +60,8 @@ pub fn saved_id(folder: &Path) -> Option<NodeId> {
     NodeId::from_text(owner.strip_prefix("format 1, node ")?.split(' ').next()?)
 }
 
-/// Opens the log, and reads its writes. Returns them with the ticket of the last one.
+/// Opens the log, and reads its writes. A directory of another node or group is refused. Returns
+/// them with the ticket of the last one.
 pub(crate) fn open<W: DeserializeOwned>(
     folder: &Path,
     group: &str,
@@ -89,6 +97,7 @@ pub(crate) fn open<W: DeserializeOwned>(
     }
     if is_new {
         replace(folder, "owner", format!("{owner}\n").as_bytes())?;
+        // The data directory itself may be new, so its entry in the parent must be durable too.
         File::open(folder.join(".."))?.sync_all()?;
     }
 
@@ -105,8 +114,8 @@ pub(crate) fn open<W: DeserializeOwned>(
     Ok((log, saved, durable))
 }
 
-/// Appends what has been requested, with one sync for each batch. Reports the last durable ticket
-/// and the bytes of the batch.
+/// The disk's thread. It appends what has been requested, with one sync for each batch, and then
+/// calls `synced` with the last durable ticket and the bytes of the batch.
 pub(crate) fn write(
     mut log: Log,
     folder: &Path,

@@ -15,6 +15,7 @@ const WORDS: usize = 32;
 /// operating system.
 pub(crate) struct Draw {
     generator: Xoshiro256PlusPlus,
+    /// The words that were fetched and are not used yet.
     entropy: Vec<u64>,
 }
 
@@ -23,8 +24,10 @@ impl Draw {
         Draw { generator: Xoshiro256PlusPlus::from_seed(random()), entropy: Vec::new() }
     }
 
+    /// A time that is drawn evenly between `least` and `most`.
     pub(crate) fn delay(&mut self, least: Duration, most: Duration) -> Duration {
-        // Less than a half, and doubled below, where an overflow saturates instead of panicking.
+        // `mul_f64` panics on an overflow, as with `Duration::MAX`. So the share is drawn below one
+        // half, and the product is doubled with saturation.
         let share = f64::from(self.generator.next_u32()) / 2_f64.powi(33);
         least.saturating_add((most - least).mul_f64(share).saturating_mul(2))
     }

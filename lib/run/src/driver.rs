@@ -1,4 +1,8 @@
 //! The loop that steps a machine and carries out its actions.
+//!
+//! It runs on the node's core thread. Writes and jobs are collected over several steps, and then
+//! *handed over* together to the threads of the disk and the worker, which answer with a
+//! [`Notice`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,16 +24,20 @@ const JOBS_MAX: usize = 4096;
 /// The most commands and messages whose writes and jobs are handed over together.
 const BATCH_MAX: usize = 256;
 
+/// A command, and the channel for its replies.
 pub(crate) type Submission<M> =
     (<M as synod_machine::Machine>::Command, mpsc::Sender<<M as synod_machine::Machine>::Reply>);
 
-/// What the node's other threads tell the driver. It is never held back.
+/// What the node's other threads tell the driver. Unlike commands and messages, notices are taken
+/// even while the disk or the worker is behind.
 pub(crate) enum Notice<M: Portable> {
     /// The writes up to this ticket are durable. The newly synced ones have this many bytes.
     Synced(Ticket, usize),
     /// The worker has done this many jobs.
     Worked(usize, Output<M>),
+    /// A function to be called with the machine between two steps.
     Inspect(Box<dyn FnOnce(&M) + Send>),
+    /// Another thread of the node has failed for this reason.
     Failed(String),
     Stop,
 }
@@ -51,6 +59,7 @@ pub(crate) struct Driver<M: Portable> {
     machine: M,
     runner: Runner<M, Mono>,
     out: Outputs<M>,
+    /// The zero of the machine's monotonic time.
     start: Instant,
     wall_error: Duration,
     draw: Draw,
@@ -61,9 +70,12 @@ pub(crate) struct Driver<M: Portable> {
     unsynced_bytes: usize,
     /// The jobs that are not done yet, including `new_jobs`.
     jobs: usize,
+    /// The channel for the replies to each command. A command may get any number of replies, so its
+    /// entry stays until the client has dropped the receiver.
     clients: BTreeMap<RequestId, mpsc::Sender<M::Reply>>,
     last_request: u64,
-    /// The number of clients at which those that have left are removed.
+    /// The length of `clients` at which those that have left are removed. It grows with the number
+    /// that remain, so that a command costs constant time on average.
     sweep_at: usize,
 }
 
@@ -136,7 +148,8 @@ impl<M: Portable> Driver<M> {
         }
     }
 
-    /// If one of the two threads has ended, its notice is on the way.
+    /// Sends the collected requests to the disk, and the new jobs to the worker. A failed send is
+    /// ignored: if one of the two threads has ended, its notice is on the way.
     fn hand_over(&mut self) {
         if let Some(addresses) = self.out.links.newly_learned() {
             self.batch.push(disk::Request::Addresses(addresses));
@@ -175,6 +188,8 @@ impl<M: Portable> Driver<M> {
         self.step(Input::Command { id, command });
     }
 
+    /// Steps the machine with an arrival. `_room` keeps its room in the queue until the step is
+    /// done.
     fn receive(&mut self, Arrival { from, message, room: _room }: Arrival) {
         let Some(bytes) = message else {
             self.step(Input::Link { peer: from, up: true });
@@ -209,8 +224,9 @@ impl<M: Portable> Driver<M> {
         self.step_after(Vec::new(), input);
     }
 
-    /// The released actions come before the step's own, but after the step itself. A machine that
-    /// records its inputs has then recorded the sync before a peer can see its result.
+    /// Steps the machine. `released` are the actions that were held for a write which has become
+    /// durable. They are carried out before the step's own, but after the step itself. A machine
+    /// that records its inputs has then recorded the sync before a peer can see its result.
     fn step_after(&mut self, released: Vec<Action<M>>, input: Input<M>) {
         let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let wall = Wall { since_epoch, error: self.wall_error };

@@ -38,13 +38,14 @@ impl<M> Portable for M where
 {
 }
 
+/// Returns `prefix`, followed by the encoded value.
 pub(crate) fn encode(value: &impl Serialize, prefix: Vec<u8>) -> Vec<u8> {
     let mut bytes = prefix;
     postcard::to_extend(value, &mut bytes).expect("expected a value that postcard can encode");
     bytes
 }
 
-/// Decodes a value that fills the bytes.
+/// Decodes a value; `None` unless the bytes are exactly one.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes_exact(bytes).ok()
 }

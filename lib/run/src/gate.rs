@@ -1,4 +1,10 @@
 //! [`Gate`]: a node's guard with its file, as the links use it.
+//!
+//! The guard (the crate `synod-guard`) notices a node that runs on an empty, old or foreign disk.
+//! Its *ledger* records the disks, the lives and the lengths of the logs of this node and its
+//! peers. Two guards *meet* by exchanging *greetings*, and a message is *admitted* only from a life
+//! whose greeting was accepted and saved. The guard is pure, so the gate adds the lock, the file
+//! and the clock.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -25,11 +31,14 @@ const SAVE_EVERY: Duration = Duration::from_secs(5);
 pub(crate) struct Gate {
     guard: Mutex<Guard>,
     folder: PathBuf,
-    /// Held while the file is written. The writer keeps it, even if its task is dropped.
+    /// The lock that is held while the file is written. The blocking writer owns it, so it stays
+    /// locked even if the task that waits for the writer is dropped.
     file: Arc<tokio::sync::Mutex<()>>,
+    /// The number of durable records in this node's log, including forgotten ones.
     records: AtomicU64,
     /// Why the node must stop.
     failure: OnceLock<String>,
+    /// Wakes [`Gate::watch`] when `failure` is set.
     failed: Notify,
 }
 
@@ -80,10 +89,12 @@ impl Gate {
         self.lock().has_met(peer)
     }
 
+    /// The peers that a node on an empty disk must still meet.
     pub(crate) fn awaited(&self) -> Vec<NodeId> {
         self.lock().awaited().collect()
     }
 
+    /// Whether to take a message with this stamp. If so, the length of the peer's log is noted.
     pub(crate) fn admits(&self, peer: NodeId, Stamp { life, records }: Stamp) -> bool {
         let mut guard = self.lock();
         let is_admitted = guard.admits(peer, life);
@@ -112,7 +123,8 @@ impl Gate {
         false
     }
 
-    /// A save that fails is repeated. No new life is admitted until one succeeds.
+    /// Saves the ledger if it has changed. A save that fails is repeated. No new life is admitted
+    /// until one succeeds.
     pub(crate) async fn save(&self, monitor: &Monitor) {
         let file = Arc::clone(&self.file).lock_owned().await;
         self.lock().observe_own(self.records());
@@ -147,6 +159,7 @@ impl Gate {
     }
 }
 
+/// The saved ledger; `None` if there is no file.
 fn read(folder: &Path) -> Result<Option<Ledger>, String> {
     let bytes = match std::fs::read(folder.join(FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

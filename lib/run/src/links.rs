@@ -1,4 +1,14 @@
-//! The links of a node: its address book, its datagrams, and the queues of its streams.
+//! The links of a node: its address book, its datagrams, and the queues of its streams. The driver
+//! shares them with the tasks that serve the sockets. The streams themselves are in `streams.rs`.
+//!
+//! A peer's address is *configured* or *learned*, and a configured one has priority. A node learns
+//! addresses from the packets that it receives, and by asking its peers (`Where` and `At`). A
+//! *seed* is an address to begin with. A node that *discovers* asks its seeds who they are (`Who`
+//! and `Here`).
+//!
+//! An [`Envelope`] is an optional part of a packet. The first release cannot read it, so a node
+//! sends one only to peers that are known to read it. A *life* is one process of a node. The
+//! [`Gate`] is the node's guard, which admits a peer's messages only after a greeting on a stream.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +36,7 @@ const DOUBT_AFTER: Duration = Duration::from_secs(2);
 /// An input for the machine.
 pub(crate) struct Arrival {
     pub from: NodeId,
-    /// `None` if a seed has answered.
+    /// The encoded message, or `None` if the peer has sent `Here`, which becomes an `Input::Link`.
     pub message: Option<Vec<u8>>,
     /// Its room in the machine's queue, which it holds until it is dropped. A node's message to
     /// itself takes none.
@@ -36,13 +46,16 @@ pub(crate) struct Arrival {
 /// The settings of a node's links.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Style {
-    /// Whether the machine needs reliable or FIFO links.
+    /// Whether the messages for a peer are kept even while it is unreachable, as reliable or FIFO
+    /// links need.
     pub is_reliable: bool,
     /// Whether all messages travel on streams.
     pub is_ordered: bool,
     /// Whether all nodes of the group find each other through seeds, and so read envelopes.
     pub discovers: bool,
+    /// The version of this node's messages.
     pub version: u32,
+    /// The oldest version that this node reads.
     pub oldest_version: u32,
 }
 
@@ -56,6 +69,7 @@ pub(crate) struct Links {
     pub gate: Option<Gate>,
     socket: UdpSocket,
     arrivals: mpsc::UnboundedSender<Arrival>,
+    /// The free bytes in `arrivals`.
     room: Arc<Semaphore>,
     /// Names each peer whose stream needs a task.
     dials: mpsc::UnboundedSender<NodeId>,
@@ -64,26 +78,31 @@ pub(crate) struct Links {
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// The queues of the peers that have a task.
+    /// The queues of the peers that have a task which dials them.
     pub queues: BTreeMap<NodeId, Queue>,
-    /// The number of the next message from each process.
+    /// The number of the next message that is expected on a stream from each life of a peer.
     pub expected: BTreeMap<(NodeId, Life), u64>,
     pub configured: BTreeMap<NodeId, SocketAddr>,
     pub learned: BTreeMap<NodeId, SocketAddr>,
     /// The learned addresses that the configuration has given, to be tried again.
     pub seeds: BTreeMap<NodeId, SocketAddr>,
+    /// The address at which this node wants to be reached, if that is not the source of its
+    /// packets.
     pub advertised: Option<SocketAddr>,
     /// Whether each peer reads envelopes, as far as a stream has shown.
     pub reads_envelopes: BTreeMap<NodeId, bool>,
+    /// The version of the latest message from each peer.
     pub versions: BTreeMap<NodeId, u32>,
     /// When another node was last heard.
     pub heard_at: Option<Instant>,
+    /// Whether this node has received its own `Who`, so that one of its seeds is its own address.
     pub is_own_seed: bool,
     /// The peers that were heard since silent ones were last forgotten.
     pub recent: BTreeSet<NodeId>,
     /// Whether `learned` has changed since it was last given to the disk.
     pub has_learned: bool,
     pub doubts: BTreeMap<NodeId, Doubt>,
+    /// The peer that was heard last.
     pub last_heard: Option<NodeId>,
 }
 
@@ -99,25 +118,29 @@ pub(crate) struct Doubt {
 #[derive(Default)]
 pub(crate) struct Queue {
     pub messages: VecDeque<Vec<u8>>,
+    /// The sum of the [`weight`] of the messages.
     pub bytes: usize,
+    /// Wakes the peer's task, when there is a message, a greeting to make or a new address.
     pub filled: Arc<Notify>,
     /// Whether a stream is to be opened for the greetings of the guards, even without a message.
     pub is_greeting_due: bool,
 }
 
 impl Queue {
+    /// Removes the first `count` messages.
     pub(crate) fn remove(&mut self, count: usize) {
         let count = count.min(self.messages.len());
         self.bytes -= self.messages.drain(..count).map(|message| weight(&message)).sum::<usize>();
     }
 }
 
-/// Empty messages take room too.
+/// The room that a message takes in a queue. Empty messages take room too.
 fn weight(message: &[u8]) -> usize {
     message.len() + OVERHEAD_BYTES_MAX
 }
 
-/// A socket on `[::]` shows an IPv4 source in a form that nodes with only IPv4 cannot use.
+/// Turns an IPv4-mapped IPv6 address into the plain IPv4 one. A socket on `[::]` shows an IPv4
+/// source in a form that nodes with only IPv4 cannot use.
 pub(crate) fn unmapped(mut source: SocketAddr) -> SocketAddr {
     source.set_ip(source.ip().to_canonical());
     source
@@ -197,7 +220,7 @@ impl Links {
         state.reads_envelopes.retain(|peer, _| recent.contains(peer));
     }
 
-    /// Takes an address that may be old, so it replaces only one that does not answer.
+    /// Learns an address by hearsay. It may be old, so it replaces only one that does not answer.
     fn hear_of(&self, node: NodeId, address: SocketAddr) {
         let mut state = self.state();
         let is_doubted = state.doubts.get(&node).is_some_and(|doubt| doubt.was_asked);
@@ -218,7 +241,8 @@ impl Links {
         Envelope { to, version: self.style.version, advertised: self.state().advertised, stamp }
     }
 
-    /// Whether the guard admits the sender of a message. One without a guard cannot be judged.
+    /// Whether the guard admits the sender of a message. A sender without a guard cannot be judged,
+    /// and is admitted.
     pub(crate) fn admits(&self, peer: NodeId, envelope: Option<Envelope>) -> bool {
         let Some(gate) = &self.gate else { return true };
         let Some(stamp) = envelope.and_then(|envelope| envelope.stamp) else { return true };
@@ -258,7 +282,8 @@ impl Links {
         })
     }
 
-    /// Notes a try of a peer's address. A learned one may be that of an earlier process.
+    /// Notes that something is sent to a peer's address. A learned one may be that of an earlier
+    /// process, so the other peers are asked for it if it stays without an answer.
     pub(crate) fn tried(&self, peer: NodeId) {
         let mut state = self.state();
         if state.configured.contains_key(&peer) {
@@ -277,7 +302,8 @@ impl Links {
         }
     }
 
-    /// Asks for an address. The peer that spoke last has probably named the node, and so knows it.
+    /// Asks some peers for the address of a node. The peer that spoke last has probably named the
+    /// node, and so knows it.
     pub(crate) fn ask_for(&self, wanted: NodeId) {
         let asked: Vec<_> = {
             let state = self.state();
@@ -334,11 +360,13 @@ impl Links {
         let state = self.state();
         match (&self.gate, self.style) {
             (None, Style { discovers: true, .. }) => Some(true),
+            // An envelope would say nothing: there is no guard, version or advertised address.
             (None, Style { version: 0, .. }) if state.advertised.is_none() => Some(false),
             _ => state.reads_envelopes.get(&peer).copied(),
         }
     }
 
+    /// Sends a datagram that has only a header.
     fn send_control(&self, to: NodeId, address: SocketAddr, header: Header) {
         let envelope = self.style.discovers.then(|| self.envelope(Some(to)));
         self.send_datagram(address, &self.cipher.seal(to, header, envelope, &[]));
@@ -353,7 +381,7 @@ impl Links {
         if self.listen.is_ipv6()
             && let IpAddr::V4(ip) = address.ip()
         {
-            // Only Linux takes the plain form on such a socket.
+            // Only Linux takes a plain IPv4 address on an IPv6 socket.
             address.set_ip(ip.to_ipv6_mapped().into());
         }
         match self.socket.try_send_to(packet, address) {
@@ -372,7 +400,7 @@ impl Links {
         let _ = self.arrivals.send(arrival);
     }
 
-    /// Until the socket is known to be writable, datagrams would be dropped.
+    /// Waits until the socket is known to be writable. Before that, datagrams would be dropped.
     pub(crate) async fn ready(&self) -> std::io::Result<()> {
         self.socket.writable().await
     }
@@ -400,7 +428,8 @@ impl Links {
             Header::Datagram => {
                 self.heard(from, source, envelope);
                 if envelope.is_none() && self.form(from) == Some(true) {
-                    // The peer may have gone back to the first release.
+                    // The peer may have gone back to the first release. The next stream will show
+                    // that.
                     self.state().reads_envelopes.remove(&from);
                 }
                 if self.reads(from, envelope) {
@@ -416,12 +445,14 @@ impl Links {
             }
             Header::At(node, address) => self.hear_of(node, address),
             Header::Ungreeted => {
+                // The next message then travels on a stream, on which the guards greet each other.
                 self.state().reads_envelopes.remove(&from);
             }
             // A node is often among its own seeds.
             Header::Who | Header::Here if from == self.me => self.state().is_own_seed = true,
             Header::Who | Header::Here => {
-                // A copy of a node that runs must not get its address before the guards have met.
+                // A life that the guard does not admit may be a copy of a node that still runs. It
+                // must not take over that node's address before the guards have met.
                 if self.admits(from, envelope) || self.has_yet_to_meet(from) {
                     self.heard(from, source, envelope);
                 } else {
@@ -439,7 +470,8 @@ impl Links {
         }
     }
 
-    /// Whether a packet is for another node. Its sender is then told who has this address now.
+    /// Whether a packet is for another node. If the group discovers, its sender is then told who
+    /// has this address now.
     pub(crate) fn is_misdirected(&self, envelope: Option<Envelope>, sender: SocketAddr) -> bool {
         let receiver = envelope.and_then(|envelope| envelope.to);
         if receiver.is_none_or(|receiver| receiver == self.me) {

@@ -26,27 +26,27 @@ pub enum Warning {
     AddressesNotSaved,
     /// A packet from this host was damaged, foreign or oversized.
     Refused(IpAddr),
-    /// No stream to this node could be opened for a second or more.
+    /// No stream to this peer could be opened for a second or more.
     Unreachable(NodeId),
-    /// A message for this node was dropped, because too many wait for it.
+    /// A message for this peer was dropped, because too many wait for it.
     FullLink(NodeId),
-    /// A message for this node was dropped, because it is too large.
+    /// A message for this peer was dropped, because it is too large.
     TooLarge(NodeId),
-    /// A message from this node could not be decoded.
+    /// A message from this peer could not be decoded.
     NotUnderstood(NodeId),
-    /// This node has an empty or old disk, or was replaced. It is told so, and gets no messages.
+    /// This peer has an empty or old disk, or was replaced. It is told so, and gets no messages.
     Outdated(NodeId),
     /// This peer and the local node know each other by other disks, so their link is closed.
     OtherDisk(NodeId),
-    /// This node has another list of members, so the link to it is closed.
+    /// This peer has another list of members, so the link to it is closed.
     OtherMembers(NodeId),
     /// The local disk is empty, and the node takes no message until it has met this member.
     Awaited(NodeId),
     /// The local disk has lost data that a peer has seen, and the machine has to mend that.
     DataLost,
-    /// The messages of this node are dropped, because they have this older version.
+    /// The messages of this peer are dropped, because they have this older version.
     OldVersion(NodeId, u32),
-    /// The host name of this node has no address.
+    /// The host name of this peer, or the one that the local node advertises, has no address.
     Unresolved(NodeId),
     /// No seed answers, and no other node does.
     NoSeedAnswers,
@@ -103,6 +103,7 @@ impl fmt::Display for Warning {
     }
 }
 
+/// The counters and warnings that all threads of a node share.
 #[derive(Default)]
 pub(crate) struct Monitor(Mutex<State>);
 
@@ -134,6 +135,7 @@ impl Monitor {
         }
     }
 
+    /// Counts a damaged, foreign or oversized packet from this host.
     pub(crate) fn refuse(&self, source: IpAddr) {
         self.warn("packets refused", Warning::Refused(source));
     }

@@ -1,4 +1,6 @@
-//! Host names, and the seeds that a node keeps asking.
+//! Host names, and the seeds that a node keeps asking. A *seed* is an address at which some node of
+//! the group may run. Each name has a task that resolves it again and again, because addresses
+//! change.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -17,6 +19,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A node warns when it has heard nobody for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// How often an anonymous node forgets the peers that it has not heard since the last time.
 const FORGET_EVERY: Duration = Duration::from_secs(3600);
 /// The most addresses of one name that are asked.
 const ADDRESSES_MAX: usize = 32;
@@ -26,6 +29,7 @@ const ADDRESSES_MAX: usize = 32;
 pub(crate) struct Names {
     pub peers: BTreeMap<NodeId, String>,
     pub seeds: Vec<String>,
+    /// The name at which the others reach this node.
     pub advertised: Option<String>,
     /// Whether ids are new at each start, so that silent nodes can be forgotten.
     pub is_anonymous: bool,
@@ -57,8 +61,9 @@ fn is_host_and_port(name: &str) -> bool {
     !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
 }
 
-/// A node has one socket, so all addresses must be of its family. One on `[::]` has both.
-/// It prefers IPv4, as a peer does that listens on a name.
+/// The addresses that a node which listens on `listen` can use, the preferred one first. A node has
+/// one socket, so all addresses must be of its family. One on `[::]` has both families. It prefers
+/// IPv4, as a peer does that listens on a name.
 fn usable(found: impl Iterator<Item = SocketAddr>, listen: SocketAddr) -> Vec<SocketAddr> {
     let has_both = listen.is_ipv6() && listen.ip().is_unspecified();
     let mut usable =
@@ -93,7 +98,8 @@ pub(crate) async fn follow(links: Arc<Links>, names: Names) {
     tasks.join_all().await;
 }
 
-/// Follows the name of a peer, that of this node, or without `peer` that of a seed.
+/// Resolves one name for ever. It is the advertised name if `peer` is this node, and that of a seed
+/// if `peer` is `None`. `is_alone` says that the node has only one seed.
 async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_alone: bool) {
     let began = Instant::now();
     let mut pause = PAUSE_MIN;
@@ -110,7 +116,8 @@ async fn follow_one(links: Arc<Links>, peer: Option<NodeId>, name: String, is_al
                 }
             }
             (Some(peer), Some(address)) => {
-                // The order of a name's addresses may change with each lookup.
+                // The order of a name's addresses may change with each lookup, so the known one
+                // stays as long as it is among them.
                 if links.address(peer).is_none_or(|known| !found.contains(&known)) {
                     links.state().configured.insert(peer, *address);
                 }

@@ -26,6 +26,7 @@ pub struct Node<M: Portable> {
     pub(crate) notices: mpsc::UnboundedSender<Notice<M>>,
     pub(crate) commands: mpsc::Sender<Submission<M>>,
     pub(crate) events: Receiver<M::Event>,
+    /// Why the node has failed, once it has.
     pub(crate) ending: Ending,
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
@@ -89,7 +90,7 @@ impl<M: Portable> Node<M> {
         self.send(command)?.wait(limit)
     }
 
-    /// The events of the machine since its start.
+    /// The events that the machine has emitted since its start, and that nobody has taken yet.
     pub fn events(&self) -> &Receiver<M::Event> {
         &self.events
     }

@@ -6,8 +6,10 @@
 //! without a secret   2, body, checksum
 //! ```
 //!
-//! The forms 3 and 4 are the same with an [`Envelope`] after the header. It names the receiver in
-//! place of the tag or checksum. The first release reads only the forms 1 and 2.
+//! The first byte is the packet's *form*. The forms 3 and 4 are like 1 and 2, but have an
+//! [`Envelope`] after the header. There the envelope names the receiver, and the tag or checksum
+//! does not cover it, so that any node of the group can open the packet. The first release reads
+//! only the forms 1 and 2.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,13 +44,13 @@ pub(crate) enum Header {
     Datagram,
     /// Asks for the address of a node.
     Where(NodeId),
-    /// Answers that question.
+    /// Answers `Where`.
     At(NodeId, SocketAddr),
     /// Opens a stream, and names the port on which its sender listens.
     Hello { life: Life, port: u16 },
     /// The payload is the message of this number between the two processes.
     Numbered { lives: Lives, number: u64 },
-    /// All earlier messages between the two processes have arrived.
+    /// All messages before the number `next` between the two processes have arrived.
     Ack { lives: Lives, next: u64 },
     /// The payload is the greeting of the sender's guard.
     Greeting,
@@ -56,7 +58,8 @@ pub(crate) enum Header {
     Ungreeted,
     /// Asks who listens at the address of a seed.
     Who,
-    /// Answers that question, or a packet for a node that no longer has this address.
+    /// Answers `Who`, or a packet for a node that no longer has this address. On a stream, it
+    /// carries the dialer's first envelope.
     Here,
 }
 
@@ -70,15 +73,17 @@ pub(crate) struct Lives {
 /// The version of a message, and what else its receiver should know of the sender.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// `None`: whoever has the address.
+    /// The receiver, or `None` for whoever has the address.
     pub to: Option<NodeId>,
     pub version: u32,
+    /// The address at which the sender wants to be reached, if that is not the packet's source.
     pub advertised: Option<SocketAddr>,
     /// `None` if the sender has no guard.
     pub stamp: Option<Stamp>,
 }
 
-/// The life of a sender, and the number of its durable records.
+/// The life of a sender, and the number of its durable records, by which the receiver's guard
+/// notices a loss of data.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Stamp {
     pub life: Life,
@@ -98,6 +103,7 @@ pub(crate) struct Cipher {
     me: NodeId,
     /// None without a secret: a key that anybody can derive would only cost time and bytes.
     key: Option<LessSafeKey>,
+    /// A checksum that has the group's name already, from which that of each packet continues.
     group: crc32fast::Hasher,
     /// All nodes share the key, so each process counts its nonces from a random start.
     nonce_prefix: [u8; 4],
@@ -116,6 +122,7 @@ impl Cipher {
         Cipher { me, key, group, nonce_prefix: random(), nonce_count: u64::from_le_bytes(random()).into() }
     }
 
+    /// Makes a packet for the node `to`.
     pub(crate) fn seal(
         &self,
         to: NodeId,
@@ -123,6 +130,7 @@ impl Cipher {
         envelope: Option<Envelope>,
         payload: &[u8],
     ) -> Vec<u8> {
+        // `form` is what the envelope adds to the first byte.
         let (form, to) = if envelope.is_some() { (ENVELOPED, ANYBODY) } else { (0, to) };
         let with_body = |start| {
             let mut packet = encode(&(self.me, header), start);

@@ -13,7 +13,8 @@ use crate::error::Error;
 /// The most values that wait in a receiver. Further ones are dropped and counted.
 const WAITING_MAX: usize = 65_536;
 
-/// Why a node has ended. It is set before any channel of the node closes.
+/// Why a node has failed; unset if it runs or was asked to stop. It is set before any channel of
+/// the node closes.
 pub(crate) type Ending = Arc<OnceLock<String>>;
 
 pub(crate) fn stopped(ending: &Ending) -> Error {
@@ -48,6 +49,7 @@ impl<T> Receiver<T> {
     pub fn wait(&self, limit: Duration) -> Result<T, Error> {
         let start = Instant::now();
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        // Inside a task of tokio, an exhausted budget would otherwise keep this future pending.
         let mut next = pin!(tokio::task::unconstrained(self.next()));
         loop {
             if let Poll::Ready(value) = next.as_mut().poll(&mut Context::from_waker(&waker)) {

@@ -1,4 +1,8 @@
 //! [`Recording`]: the steps of one real node as a trace, with a lane for each of its peers.
+//!
+//! A *lane* is the line of one node in the diagram of a trace. The peers are other programs, whose
+//! steps are not known. So a step is made up for each message: one in which the peer sends it, or
+//! one in which it receives it.
 
 use std::fmt;
 use std::fs::File;
@@ -28,8 +32,11 @@ pub struct Recording {
     sentences: &'static [Sentence],
     /// The name of each lane. Their ids begin with [`Recording::ME`].
     lanes: Vec<String>,
+    /// The steps so far. The header is written at the end, when all lanes are known.
     lines: TraceWriter<String>,
+    /// The number of steps so far, which is also the number of the next one.
     steps: u64,
+    /// The number of messages so far, which is also the id of the next one.
     sends: u64,
 }
 
@@ -113,6 +120,7 @@ impl Recording {
         }
         let mut send = None;
         if let Input::Receive { from, message } = input {
+            // A trace needs the sending of each message, so the peer gets a step that sends it.
             send = Some(SendId(self.sends));
             let effects = [Effect::Send { to: Self::ME, message: message.clone(), after: None }];
             let input = TraceInput::of::<Peer<M::Message>>(&Input::Fire(Unrecorded), None);
@@ -121,6 +129,7 @@ impl Recording {
         Some(Cause { input: TraceInput::of(input, send), send })
     }
 
+    /// Records a step of the machine, whose input [`Recording::input`] has described as `cause`.
     pub(crate) fn step<M>(&mut self, now: Mono, cause: &Cause, machine: &M, effects: &[Effect<M>])
     where
         M: Machine<Message: Kinds>,
@@ -139,6 +148,7 @@ impl Recording {
         }
     }
 
+    /// Writes one step of any lane, and the delivery of the message that has caused it.
     fn write<M: Machine<Message: Kinds>>(
         &mut self,
         node: NodeId,

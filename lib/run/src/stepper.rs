@@ -10,7 +10,7 @@ use synod_machine::{
 use crate::draw::Draw;
 use crate::recording::Recording;
 
-/// A reading of the clocks that takes longer was interrupted.
+/// If reading both clocks takes longer, the thread was interrupted between them.
 const READING_MAX: Duration = Duration::from_micros(1);
 /// How often the clocks are read for one step at most.
 const READINGS_MAX: u32 = 4;
@@ -26,6 +26,7 @@ pub struct Stepper<M: Machine> {
     start: Instant,
     wall_error: Duration,
     draw: Draw,
+    /// Empty between steps; kept for its allocation.
     effects: Vec<Effect<M>>,
     actions: VecDeque<Action<M>>,
     counters: BTreeMap<&'static str, u64>,
@@ -114,7 +115,8 @@ impl<M: Machine<Message: Kinds>> Stepper<M> {
         &mut self.recording
     }
 
-    /// Reads both clocks again if the thread was interrupted between them.
+    /// Reads both clocks at the same moment. It tries again if the thread was interrupted between
+    /// them.
     fn read_clocks(&self) -> (Mono, Wall) {
         let mut before = self.now();
         let mut tries = 1;

@@ -3,9 +3,12 @@
 //! The numbers belong to a pair of processes and not to a connection, so a message that is resent
 //! after a broken connection arrives only once.
 //!
-//! A connection begins with `Hello` and `Ack`, which have one byte of payload that the first
-//! release neither sends nor reads. If both ends send it, later packets have envelopes. If both
-//! have guards, each then sends its greeting.
+//! A connection begins with `Hello` and `Ack`, whose one byte of payload says whether the sender
+//! has a guard. The first release neither sends nor reads that byte. If both ends have guards, each
+//! then sends its greeting. If both have sent the byte, the dialer sends `Here`, and its packets
+//! have envelopes (`packet.rs`).
+//!
+//! A *frame* is a packet with its length in front. A *life* is one process of a node.
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
@@ -31,16 +34,19 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// The dialer closes a connection without acknowledgements after this time, plus the time that its
-/// queue takes at the rate below. The acceptor waits for as long as the fullest queue takes.
+/// queue takes at [`BYTES_PER_SECOND_MIN`].
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const BYTES_PER_SECOND_MIN: usize = 50_000;
+/// The acceptor closes a silent connection after this time, which suffices for the fullest queue.
 const ACCEPTOR_SILENCE_MAX: Duration = Duration::from_secs(900);
-/// Nothing but room in a queue depends on an acknowledgement, so one can cover many messages.
+/// How long an acknowledgement may wait. Nothing but room in a queue depends on an acknowledgement,
+/// so one can cover many messages.
 const ACK_DELAY: Duration = Duration::from_millis(20);
+/// The bytes after which the dialer ends one write, and the acceptor acknowledges at once.
 const WRITE_BYTES: usize = 256 << 10;
 const GREETING_BYTES_MAX: usize = 64 << 10;
-/// The pause between tries to greet a peer for which no message waits. It greets this node itself
-/// when it starts.
+/// The pause between tries to greet a peer for which no message waits. It can be long, because the
+/// peer greets this node when it starts.
 const GREETING_RETRY: Duration = Duration::from_secs(5);
 
 /// The wait before a connection is closed whose sender the guard does not admit.
@@ -109,11 +115,12 @@ async fn greet(
     Ok(())
 }
 
+/// The error for a packet that is damaged, foreign, oversized or unexpected.
 fn refused() -> io::Error {
     ErrorKind::InvalidData.into()
 }
 
-/// Counts the packet, if a connection has ended because of one.
+/// Counts a refused packet, if that is why a connection has ended.
 fn note_end(links: &Links, other: SocketAddr, error: &io::Error) {
     if error.kind() == ErrorKind::InvalidData {
         links.monitor.refuse(other.ip());
@@ -139,12 +146,14 @@ pub(crate) async fn accept(links: Arc<Links>, listener: TcpListener) {
     }
 }
 
+/// The acceptor's side of one connection. It ends only with an error.
 async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> io::Result<Infallible> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
     let hello = timeout(HANDSHAKE_TIMEOUT, read_frame(links, &mut stream, 0)).await??;
     let Header::Hello { life, port } = hello.header else { return Err(refused()) };
     let peer = hello.from;
+    // The peer is reached at the port on which it listens, not at that of this connection.
     let source = SocketAddr::new(source.ip(), port);
     let lives = Lives { dialer: life, acceptor: links.life };
     if links.is_misdirected(hello.envelope, source) {
@@ -166,10 +175,12 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
         links.heard(peer, source, None);
     }
 
+    // The bytes that were received since the last acknowledgement.
     let mut unacknowledged = 0;
     let mut ack_due = Instant::now();
     loop {
-        // Under a steady load there is always more to read, so the timeout alone would never pass.
+        // An acknowledgement is sent when it is due, or if nothing more arrives until then. Under a
+        // steady load there is always more to read, so the timeout alone would never pass.
         let is_due = unacknowledged >= WRITE_BYTES || Instant::now() >= ack_due;
         if unacknowledged > 0 && (is_due || timeout_at(ack_due, stream.fill_buf()).await.is_err()) {
             unacknowledged = 0;
@@ -183,7 +194,8 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
             _ => return Err(refused()),
         };
         if !links.admits(peer, envelope) {
-            // A founding still waits, or another life has greeted since. The dialer resends.
+            // This node's guard still waits for other members, or another life of the peer has
+            // greeted since. The dialer sends the message again.
             sleep(NOT_ADMITTED_PAUSE).await;
             return Err(ErrorKind::PermissionDenied.into());
         }
@@ -194,7 +206,8 @@ async fn receive(links: &Links, stream: &mut TcpStream, source: SocketAddr) -> i
 
         let room = links.reserve(&message).await;
         let is_readable = links.reads(peer, envelope);
-        // An older connection may still carry the same messages.
+        // An older connection may still carry the same messages, so only the expected number
+        // counts.
         let mut state = links.state();
         let expected = state.expected.entry((peer, life)).or_default();
         if number == *expected {
@@ -213,7 +226,8 @@ pub(crate) struct Dialer {
     peer: NodeId,
     /// `None` until the first connection is open.
     position: Option<Position>,
-    /// How many messages of the queue have been written to that process.
+    /// How many messages at the front of the queue have been written to the process in `position`,
+    /// on any connection.
     written: AtomicUsize,
     /// Whether that process reads envelopes.
     is_enveloped: bool,
@@ -234,6 +248,7 @@ struct Ack {
 }
 
 impl Dialer {
+    /// Dials the peer whenever a message or a greeting waits, with growing pauses after failures.
     pub(crate) async fn run(links: Arc<Links>, peer: NodeId) {
         let mut dialer =
             Dialer { links, peer, position: None, written: AtomicUsize::new(0), is_enveloped: false };
@@ -251,9 +266,11 @@ impl Dialer {
                 pause = RETRY_MIN;
             }
 
+            // The pause reaches its maximum after about a second of failed attempts.
             let is_unreachable = pause == RETRY_MAX;
             if is_unreachable && dialer.queue(|queue| queue.messages.is_empty()) {
-                // A node whose address was only learned may have left for good.
+                // Only a greeting is due. It is given up for a node whose address was only learned,
+                // which may have left for good.
                 let is_configured = dialer.links.state().configured.contains_key(&peer);
                 if !is_configured {
                     dialer.queue(|queue| queue.is_greeting_due = false);
@@ -265,8 +282,8 @@ impl Dialer {
                 dialer.links.monitor.warn("connections not opened", Warning::Unreachable(peer));
             }
             if is_unreachable && !dialer.links.style.is_reliable {
-                // The messages would be outdated when the peer returns. A new task asks the peer
-                // for its position.
+                // The messages would be outdated when the peer returns. The next message gets a new
+                // queue and a new task, which learns the next number from the peer.
                 let lost = dialer.links.state().queues.remove(&peer).map_or(0, |queue| queue.messages.len());
                 dialer.links.monitor.count("messages dropped for an unreachable peer", lost as u64);
                 return;
@@ -297,6 +314,8 @@ impl Dialer {
         true
     }
 
+    /// Opens a connection and makes the handshake. Then it removes the messages from the queue that
+    /// must not be sent again.
     async fn connect(&mut self, address: SocketAddr) -> io::Result<TcpStream> {
         let links = &*self.links;
         let peer = self.peer;
@@ -321,6 +340,7 @@ impl Dialer {
         links.state().doubts.remove(&peer);
 
         let written = self.written.load(Relaxed);
+        // The number of messages at the front of the queue that are done with.
         let done = match self.position {
             Some(known) if known.life == life => next.checked_sub(known.first).ok_or_else(refused)? as usize,
             // The peer's last process may have taken these, so they must not be sent again.
@@ -346,7 +366,8 @@ impl Dialer {
     async fn converse(&mut self, stream: TcpStream, filled: &Notify) -> io::Result<Infallible> {
         let Position { life, first } = self.position.expect("a connection has a position");
         let (reader, mut writer) = stream.into_split();
-        // Counted from `first`. Both halves run in one task, so they never see each other halfway.
+        // The messages that this connection has sent, and those that are acknowledged, counted from
+        // `first`. Both halves run in one task, so they never see each other halfway.
         let sent = AtomicUsize::new(0);
         let acknowledged = AtomicUsize::new(0);
         let in_flight = || sent.load(Relaxed) - acknowledged.load(Relaxed);
@@ -383,7 +404,8 @@ impl Dialer {
                 if ack.life != life {
                     return Err(refused());
                 }
-                // It may be ahead of this connection, if an older one has delivered late.
+                // The acknowledgement may be ahead of this connection, if an older one has
+                // delivered late.
                 let count = (ack.next.saturating_sub(first) as usize).min(sent.load(Relaxed));
                 let before = acknowledged.fetch_max(count, Relaxed);
                 let new = count.saturating_sub(before);

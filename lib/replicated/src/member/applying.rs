@@ -1,7 +1,8 @@
 //! The jobs for the replica, and the reads that wait for it.
 //!
-//! The replica has few jobs at a time. The runtime takes no messages while many are open, so a long
-//! snapshot would otherwise cause an election.
+//! The replica is the worker that owns the state. It gets only a few jobs at a time, and further
+//! entries wait in the [`Backlog`]. The runtime takes no messages while many jobs are open, so a
+//! long snapshot would otherwise cause an election.
 
 use std::collections::VecDeque;
 use std::mem::take;
@@ -13,13 +14,15 @@ use synod_protocols::consensus::replicated;
 use super::{Done, Fx, Job, Member, Saved};
 use crate::{Error, StateMachine};
 
+/// The most jobs with entries that the replica has at a time.
 const JOBS_MAX: usize = 2;
 const JOB_BYTES_MAX: usize = 4 << 20;
 /// A node takes no entries while more bytes wait for its replica.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
 /// What an entry takes in memory beside its bytes.
 const ENTRY_BYTES: u64 = 128;
-/// A snapshot is due when the log has grown by this part of the last one. The log is in memory.
+/// A snapshot is due when the log has grown by the size of the last one divided by this. The log is
+/// in memory, so it must not grow much larger.
 const LOG_SHARE: u64 = 4;
 const READS_MAX: usize = 65_536;
 
@@ -35,7 +38,7 @@ pub(super) struct Backlog {
     given: Index,
     /// The last entry that the replica has applied.
     applied: Index,
-    /// The bytes that were given since the last snapshot began.
+    /// The memory of the entries that were given to the replica since the last snapshot began.
     logged_bytes: u64,
     /// The size of the last snapshot.
     pub snapshot_bytes: u64,
@@ -47,7 +50,7 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    /// The state includes this index, which no entry in the backlog follows yet.
+    /// Empties the backlog, because a snapshot has brought the state to this index.
     pub(super) fn begin_at(&mut self, index: Index) {
         self.entries.clear();
         self.bytes = 0;
@@ -71,6 +74,8 @@ impl Backlog {
         self.bytes > BACKLOG_BYTES_MAX
     }
 
+    /// Whether no entry waits here, and no snapshot is being saved. The replica may still be
+    /// applying.
     pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty() && !self.is_saving
     }
@@ -82,6 +87,7 @@ impl Backlog {
         self.transfer_failure = None;
     }
 
+    /// Takes the entries for one job, and counts it as open.
     fn next_job(&mut self) -> Vec<Entry> {
         let mut entries = Vec::new();
         let mut bytes = 0;
@@ -99,9 +105,11 @@ impl Backlog {
     }
 }
 
-/// All reads that have gathered share one read index.
+/// The reads of clients, in three stages. Raft gets one *question* for a read index at a time, and
+/// all reads that have gathered by then share its answer.
 #[derive(Default)]
 pub(super) struct Reads {
+    /// The reads that wait for the next question.
     waiting: Vec<RequestId>,
     /// The reads whose index Raft was asked for.
     asked: Vec<RequestId>,
@@ -125,7 +133,7 @@ impl Reads {
         Ok(())
     }
 
-    /// The id of the next question, if one is due.
+    /// Begins the next question if one is due, and returns its id.
     pub(super) fn due(&mut self) -> Option<RequestId> {
         if !self.asked.is_empty() || self.waiting.is_empty() || self.is_paused {
             return None;
@@ -151,7 +159,8 @@ impl Reads {
     }
 }
 
-/// Whether the replicas are compared after this entry.
+/// Whether the entry is a *mark*: an empty command, after which the replicas are compared
+/// (`comparison.rs`).
 pub(super) fn is_mark(entry: &Entry) -> bool {
     matches!(&entry.payload, Payload::Command(bytes) if bytes.is_empty())
 }
@@ -173,7 +182,7 @@ impl<S: StateMachine> Member<S> {
         }
 
         let least = self.settings.snapshot_after_bytes.max(backlog.snapshot_bytes / LOG_SHARE);
-        // A start refuses a snapshot beside an empty log.
+        // A start refuses a snapshot beside an empty log, so some of the log must be durable first.
         if backlog.logged_bytes > least && !backlog.is_saving && raft.durable_index() > Index(0) {
             let index = backlog.given;
             let log = raft.log();
@@ -226,7 +235,8 @@ impl<S: StateMachine> Member<S> {
             }
             Done::Received(Saved(_, bytes), batches) => {
                 backlog.note_snapshot(bytes);
-                // The snapshot includes these batches, but not their outputs.
+                // The snapshot includes the first `batches` batches of this process, but not their
+                // outputs.
                 if let Some(last) = batches.checked_sub(1) {
                     for id in self.session.finish(session, last) {
                         fx.reply(id, Err(replicated::Error::OutputLost.into()));
@@ -235,6 +245,7 @@ impl<S: StateMachine> Member<S> {
             }
             Done::TransferFailed(reason) => backlog.transfer_failure = Some(reason),
             Done::Raft(done) => {
+                // A snapshot was read to its end for a peer, so an earlier failure is over.
                 if matches!(&done, raft::Done::Read { chunk, .. } if chunk.next.is_none()) {
                     backlog.transfer_failure = None;
                 }

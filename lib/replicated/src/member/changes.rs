@@ -1,8 +1,8 @@
 //! Adding, replacing and removing members, and handing over the leadership.
 //!
 //! The leader adds a node that asks as a learner. When the learner has caught up, it becomes a
-//! voter in the place of any other with its number. All requests are repeated until their effect is
-//! seen.
+//! voter in the place of any other with its number. A member's *number* is given by the user, and
+//! Raft's id names one disk of that member. All requests are repeated until their effect is seen.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +18,7 @@ const REQUESTS_MAX: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Changes {
+    /// The changes that this node's clients wait for.
     requests: Vec<Request>,
     /// The commit index at the last tick. A learner that has it has caught up.
     commit: Index,
@@ -29,7 +30,8 @@ struct Request {
     id: RequestId,
     change: Change,
     number: u32,
-    /// The ids with that number. A later node with the number is not meant.
+    /// The ids that had that number when the request arrived. A node that joins with it later is
+    /// not meant.
     targets: Vec<NodeId>,
     deadline: Mono,
 }
@@ -41,11 +43,12 @@ impl Changes {
 }
 
 impl<S: StateMachine> Member<S> {
+    /// Raft, if this node leads and has committed an entry of its term.
     fn as_leader(&self) -> Option<&Raft> {
         self.raft.as_ref().filter(|raft| raft.is_established())
     }
 
-    /// Whether the member is this node, or has lately answered it as its leader.
+    /// Whether the member is this node, or this node leads and has lately had an answer from it.
     fn is_up(&self, now: Mono, member: NodeId) -> bool {
         let has_answered_lately =
             |progress: &Progress| now.since(progress.heard) < self.settings.election_timeout;
@@ -57,16 +60,18 @@ impl<S: StateMachine> Member<S> {
         self.as_leader()?.progress()?.get(&member)
     }
 
-    /// Whether another member with this node's number runs. It is not replaced then.
+    /// Whether another member with the number of `node` runs. `node` must not replace it then.
     fn has_twin(&self, now: Mono, node: NodeId, members: &Configuration) -> bool {
         members
             .members()
             .any(|other| other != node && number(other) == number(node) && self.is_up(now, other))
     }
 
-    /// A change that leaves no majority up would stop the group.
+    /// Asks Raft for this configuration, if a majority of its voters is up. Any other change would
+    /// stop the group.
     fn configure(&mut self, now: Mono, voters: BTreeSet<NodeId>, learners: BTreeSet<NodeId>) {
-        // A new leader counts every member as heard, so it must also have an acknowledgement.
+        // A new leader counts every member as heard, so a voter must also have acknowledged an
+        // entry.
         let has_answered =
             |voter| self.progress_of(voter).is_some_and(|progress| progress.matched > Index(0));
         let counts = |voter| voter == self.me || (self.is_up(now, voter) && has_answered(voter));
@@ -76,6 +81,8 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
+    /// Adds a node that asks to join as a learner, in place of other learners with its number, if
+    /// this node leads.
     pub(super) fn admit(&mut self, now: Mono, node: NodeId) {
         let Some(mut members) = self.as_leader().map(|raft| raft.configuration().clone()) else { return };
         if !members.members().any(|member| member == node) && !self.has_twin(now, node, &members) {
@@ -85,6 +92,8 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
+    /// Makes one learner that has caught up a voter, in place of those with its number, if this
+    /// node leads.
     fn promote(&mut self, now: Mono) {
         let Some(raft) = self.as_leader() else { return };
         let mut members = raft.configuration().clone();
@@ -111,12 +120,15 @@ impl<S: StateMachine> Member<S> {
                     self.configure(now, members.voters, members.learners);
                 }
             }
-            // No command is taken during a transfer, so one that must fail is not begun.
+            // No command is taken during a transfer, so a transfer to a member that is down is not
+            // begun.
             Change::Lead if self.is_up(now, target) => self.command_raft(raft::Command::Transfer(target)),
             Change::Lead => {}
         }
     }
 
+    /// Takes a client's request for the member `number`. It is repeated at each tick, and answered
+    /// when its effect is seen or `limit` has passed.
     pub(super) fn take_change(
         &mut self,
         now: Mono,
@@ -147,6 +159,7 @@ impl<S: StateMachine> Member<S> {
         Ok(())
     }
 
+    /// Passes a change to the leader, which may be this node.
     fn request(&mut self, now: Mono, change: Change, targets: &[NodeId], fx: &mut Fx<'_, S>) {
         for target in targets {
             match self.leader {
@@ -178,6 +191,8 @@ impl<S: StateMachine> Member<S> {
         let Some(charter) = &self.charter else { return };
         let commit = raft.commit();
         let members = raft.log().configuration_at(commit);
+        // Whether the charter says that this node has joined, and it still is a member. If no
+        // request waits either, `check_membership` has nothing to do.
         let is_settled = charter.joined.is_some() && members.members().any(|member| member == self.me);
         if !members.is_joint() && members.is_voter(self.me) {
             self.is_ready = true;
@@ -193,7 +208,9 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// Acts on a configuration that is committed at this index, here or at a peer.
+    /// Acts on a configuration that is committed at this index, here or at a peer. It answers the
+    /// removals that are done, saves that this node has joined, and ends the node if it has been
+    /// removed since.
     pub(super) fn check_membership(&mut self, commit: Index, members: &Configuration, fx: &mut Fx<'_, S>) {
         // A peer that lags may not know of a member yet.
         if self.raft.as_ref().is_none_or(|raft| commit < raft.commit()) {

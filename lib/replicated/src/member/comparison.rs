@@ -13,7 +13,8 @@ use synod_protocols::consensus::raft::{Configuration, Index};
 use super::{Body, Fx, Member, number};
 use crate::{Problem, StateMachine};
 
-/// The time between two marks. A digest reads the whole state, so a large one gets more.
+/// The least time between two marks. A digest reads the whole state, so the pause grows with the
+/// size of the last snapshot.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(1);
 const SEND_EVERY: Duration = Duration::from_secs(1);
@@ -26,7 +27,9 @@ pub(super) struct Comparison {
     marked: Mono,
     /// When this node last sent its digest.
     sent: Mono,
+    /// This node's latest digest.
     own: Option<DigestAt>,
+    /// The digest that each peer has sent last.
     peers: BTreeMap<NodeId, DigestAt>,
     /// The peers whose state differed at the last mark that both have reached.
     differing: BTreeSet<NodeId>,
@@ -40,7 +43,7 @@ struct DigestAt {
 }
 
 impl Comparison {
-    /// Notes the digest of a peer, or that of this node.
+    /// Notes the digest of a peer, or that of this node if `peer` is `None`.
     pub(super) fn note(&mut self, peer: Option<NodeId>, index: Index, digest: u64) {
         let latest = DigestAt { index, digest };
         if let Some(peer) = peer {
@@ -66,6 +69,8 @@ impl<S: StateMachine> Member<S> {
         (!differing.is_empty()).then_some(Problem::Diverged(differing))
     }
 
+    /// Proposes a mark if this node leads and one is due, and sends the latest digest to the
+    /// others.
     pub(super) fn tick_comparison(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         let members: BTreeSet<NodeId> = self.members().into_iter().flat_map(Configuration::members).collect();
         let comparison = &mut self.comparison;

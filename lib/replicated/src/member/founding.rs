@@ -3,6 +3,11 @@
 //! A node without data asks the nodes that its driver has found. If one of them has a group, the
 //! node adopts that group's founding. Only if all founders say that they have none does the first
 //! of them found one. So a founder that has lost its disk joins its old group again.
+//!
+//! The *founders* are the members with the numbers 1 to `Settings::founders`. A group's *origin* is
+//! the random number that tells it from all others. An *introduction* is a `Seeking` or a `Hello`,
+//! by which a node says whether it has a group, and which. A node with a group answers it with a
+//! `View`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,14 +23,16 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// A founder's word that it has no group counts for this long.
 const SEEKING_LASTS: Duration = Duration::from_secs(1);
 /// A node listens for this long before it founds a group, or believes that it is in the wrong one.
-/// Each node that has it as a seed has asked by then.
+/// By then, each node that has it as a seed has contacted it.
 const LISTENING: Duration = Duration::from_millis(2500);
 const INTRODUCE_EVERY: Duration = Duration::from_secs(2);
 const CONTACTS_MAX: usize = 256;
 
 /// A node that was heard lately.
 pub(super) struct Contact {
+    /// When the node became a contact.
     first: Mono,
+    /// When it last gave a sign of life.
     last: Mono,
     /// What the node has said about its group, and when.
     standing: Option<(Mono, Standing)>,
@@ -37,6 +44,8 @@ impl Contact {
     }
 }
 
+/// What a node has said: that it has no group and expects so many founders, or that it is in the
+/// group of this origin.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
     Seeking { founders: u32 },
@@ -56,6 +65,7 @@ impl<S: StateMachine> Member<S> {
         Some(contact)
     }
 
+    /// Introduces this node to a seed that has answered.
     pub(super) fn on_link(&mut self, now: Mono, peer: NodeId, fx: &mut Fx<'_, S>) {
         if self.contact(now, peer).is_some() {
             self.introduce(peer, fx);
@@ -63,7 +73,9 @@ impl<S: StateMachine> Member<S> {
     }
 
     fn introduce(&self, to: NodeId, fx: &mut Fx<'_, S>) {
-        // Member 1 may not hear an older group, or a second node with its number.
+        // Member 1 founds the group, and may not hear an older group or a second node with its own
+        // number. A node that does hear one *objects*: it names 0 founders, so that member 1 counts
+        // it as missing.
         let firsts = self.contacts.keys().filter(|id| number(**id) == 1);
         let objects = self.foreigners().next().is_some() || firsts.count() > 1;
         let message = match &self.charter {
@@ -73,9 +85,11 @@ impl<S: StateMachine> Member<S> {
                 Message::Hello { origin: founding.origin, is_joining: joined.is_none() }
             }
         };
+        // No node may hear of a founding that a crash of this one could undo.
         fx.hold(self.charter_ticket, |fx| fx.send(to, message));
     }
 
+    /// Handles a `Seeking`, a `Hello` or a `View`.
     pub(super) fn on_introduction(&mut self, now: Mono, from: NodeId, message: Message, fx: &mut Fx<'_, S>) {
         let standing = match &message {
             Message::Seeking { founders } => Standing::Seeking { founders: *founders },
@@ -114,6 +128,7 @@ impl<S: StateMachine> Member<S> {
         Some(View { founding, commit, members, leader: self.leader })
     }
 
+    /// Adopts the peer's group if this node has none, and acts on the members that the peer knows.
     fn on_view(&mut self, now: Mono, view: View, fx: &mut Fx<'_, S>) {
         if self.charter.is_none() {
             self.adopt(view.founding.clone(), fx);
@@ -124,11 +139,13 @@ impl<S: StateMachine> Member<S> {
         if !self.is_ready
             && let Some(leader) = view.leader
         {
+            // A joining node introduces itself to its contacts, and only the leader can admit it.
             self.contact(now, leader);
         }
         self.check_membership(view.commit, &view.members, fx);
     }
 
+    /// Makes this the node's group, for good. A founder is a member from the beginning of the log.
     pub(super) fn adopt(&mut self, founding: Founding, fx: &mut Fx<'_, S>) {
         let joined = founding.founders.contains(&self.me).then_some(Index(0));
         self.charter = Some(Charter { founding, joined });
@@ -141,7 +158,8 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// The other nodes that would found the same group, by their numbers, and when each said so.
+    /// The other nodes that have no group and expect as many founders as this one, by their
+    /// numbers, and when each said so.
     fn seekers(&self) -> BTreeMap<u32, Vec<(NodeId, Mono)>> {
         let mut seekers = BTreeMap::<_, Vec<_>>::new();
         for (id, contact) in &self.contacts {
@@ -154,7 +172,8 @@ impl<S: StateMachine> Member<S> {
         seekers
     }
 
-    /// The other founders that are not there exactly once. `None` if this node is no founder.
+    /// The numbers of the founders for which there is not exactly one node, counting this one.
+    /// `None` if this node is no founder.
     pub(super) fn missing_founders(&self) -> Option<BTreeSet<u32>> {
         let own = number(self.me);
         if own > self.settings.founders {
@@ -168,6 +187,8 @@ impl<S: StateMachine> Member<S> {
         Some((1..=self.settings.founders).filter(is_missing).collect())
     }
 
+    /// Founds a group, if this node is member 1, all founders have lately said that they have none,
+    /// and no node of any group is heard.
     fn try_to_found(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         let has_listened = now.since_start() >= LISTENING;
         let is_complete = self.missing_founders().is_some_and(|missing| missing.is_empty());
@@ -175,7 +196,8 @@ impl<S: StateMachine> Member<S> {
         if !is_first || !has_listened || !is_complete || self.foreigners().next().is_some() {
             return;
         }
-        // An older group may know only the address of another founder.
+        // An older group may know only the address of another founder. So each founder must have
+        // been listening for long enough too, and its word must be recent.
         let is_sure = |(id, at): &(NodeId, Mono)| {
             now.since(*at) <= SEEKING_LASTS && now.since(self.contacts[id].first) >= LISTENING
         };
@@ -196,8 +218,9 @@ impl<S: StateMachine> Member<S> {
         })
     }
 
-    /// Whether more nodes of one other group have been heard for a while than of this node's, with
-    /// itself. A single foreign node may be the one that is wrong.
+    /// Whether the contacts in one other group that have been heard for a while are more than those
+    /// in this node's group, counting this node too. A single foreign node may be the one that is
+    /// wrong.
     fn is_outnumbered(&self, now: Mono) -> bool {
         let with_group = self.contacts.values().filter(|contact| contact.has_group()).count();
         let friends = with_group - self.foreigners().count();
@@ -220,13 +243,14 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// Followers do this too. They then have each other's addresses before the leader fails, and
-    /// their guards notice an old copy without it.
+    /// Introduces this node to all members, and to its contacts while it cannot serve. Followers do
+    /// this too. They then have each other's addresses before the leader fails, and their guards
+    /// notice an old copy of a disk even without the leader.
     pub(super) fn introduce_to_all(&mut self, now: Mono, fx: &mut Fx<'_, S>) {
         self.introduced = now;
         let members = self.raft.iter().flat_map(|raft| raft.configuration().members());
         let mut asked: BTreeSet<NodeId> = members.collect();
-        // A member that kept asking its contacts would never lose one.
+        // Their answers keep contacts alive, so a node that always asked them would never drop one.
         if !self.is_ready || self.leader.is_none() {
             asked.extend(self.contacts.keys());
         }

@@ -1,4 +1,17 @@
 //! [`Member`]: one node of a group, as a pure state machine around Raft.
+//!
+//! The member steps a nested [`Raft`], and gives the committed entries as jobs to its worker, the
+//! *replica*, which owns the user's state. Raft is *opened* only when the replica has loaded the
+//! state and the node knows its group.
+//!
+//! - A [`Charter`] is a node's durable record of its group. A group is known by its *origin*, a
+//!   random number, and nodes tell each other theirs in *introductions* (`founding.rs`).
+//!
+//! - The *session* holds the commands of this process in numbered batches, and repeats each batch
+//!   until it is applied.
+//!
+//! - `applying.rs` has the jobs and the reads, `changes.rs` the changes of members, and
+//!   `comparison.rs` the comparison of the replicas.
 
 mod applying;
 mod changes;
@@ -24,29 +37,35 @@ use founding::Contact;
 pub(crate) use types::*;
 
 const TICK: Duration = Duration::from_millis(200);
-/// While the replica is behind, only one in so many ticks counts towards a repetition.
+/// While the replica is behind, only one in so many ticks counts towards the repetition of a batch.
 const BUSY_TICKS: u64 = 16;
-/// A member repeats its commands within this time.
+/// How long a batch that could not be decoded is reported as a problem. Its sender repeats it
+/// within this time.
 const UNREADABLE_LASTS: Duration = Duration::from_secs(60);
-/// Raft's replies are not needed, except for reads: all else is repeated until it has happened.
+/// The id of the commands whose replies are dropped. Raft's replies are not needed, except for
+/// reads: all else is repeated until it has happened.
 const UNANSWERED: RequestId = RequestId(0);
 
 pub(crate) struct Member<S> {
     pub me: NodeId,
     settings: Settings,
-    /// Raft's writes from the start until it is opened.
+    /// The writes that Raft made before this start. They wait here until it is opened.
     saved: Vec<raft::Write>,
-    /// The snapshot at the start, once the state is loaded.
+    /// `None` until the replica has loaded the state. Then it has the snapshot that was loaded, if
+    /// there was one.
     loaded: Option<Option<SnapshotMeta>>,
+    /// `None` until this node has found or founded a group.
     charter: Option<Charter>,
     /// The last write of the charter. Introductions wait until it is durable.
     charter_ticket: Ticket,
+    /// `None` until Raft is opened.
     raft: Option<Raft>,
     /// The inputs that Raft gets before this step ends.
     inputs: VecDeque<Input<Raft>>,
+    /// Raft's leader when `submit` last looked.
     pub leader: Option<NodeId>,
-    /// Whether this node has been a voter of a committed configuration. It serves only then, so
-    /// that its first answer shows that the next member may be replaced.
+    /// Whether this node has been a voter of a committed configuration. It serves only then. So an
+    /// operator who replaces members one by one can go on to the next as soon as this one answers.
     pub is_ready: bool,
     /// Why the node has left its group for good.
     pub ending: Option<String>,
@@ -54,6 +73,7 @@ pub(crate) struct Member<S> {
     ticks: u64,
     /// The last member whose commands this leader could not decode, and when it sent them.
     unreadable: Option<(NodeId, Mono)>,
+    /// The nodes that were heard lately, in whatever group.
     contacts: BTreeMap<NodeId, Contact>,
     /// When this node last introduced itself to all members.
     introduced: Mono,
@@ -102,12 +122,14 @@ impl<S: StateMachine> Member<S> {
         self.raft.as_ref().map(|raft| raft.log().configuration_at(raft.commit()))
     }
 
-    /// The members to show. A start forgets what was committed, and only a leader tells it again.
+    /// The members for the node's status. A start forgets what was committed, and only a leader
+    /// tells it again. So without a leader this is the latest configuration in the log.
     pub(crate) fn shown_members(&self) -> Option<&Configuration> {
         if self.leader.is_some() { self.members() } else { self.raft.as_ref().map(Raft::configuration) }
     }
 
     pub(crate) fn problems(&self) -> Vec<Problem> {
+        // The reason why this node cannot serve, if there is one.
         let standing = match (&self.raft, self.missing_founders()) {
             (None, Some(missing)) => Some(Problem::Founding(missing)),
             (None, None) => Some(Problem::NoGroup),
@@ -139,6 +161,7 @@ impl<S: StateMachine> Member<S> {
                 }
             }
             Input::Receive { from, message } => self.on_introduction(cx.now, from, message, fx),
+            // The runtime reports a link whenever a seed has answered.
             Input::Link { peer, up: true } => self.on_link(cx.now, peer, fx),
             Input::Link { up: false, .. } => {}
             Input::Fire(Timer::Raft(timer)) => self.inputs.push_back(Input::Fire(timer)),
@@ -214,16 +237,19 @@ impl<S: StateMachine> Member<S> {
         self.inputs.push_back(Input::Command { id: UNANSWERED, command });
     }
 
-    /// A batch that is dropped here is repeated by its session.
+    /// Proposes a batch, unless the replica is too far behind. A batch that is dropped here is
+    /// repeated by its session.
     fn propose(&mut self, batch: Bytes) {
         if !self.backlog.is_full() {
             self.command_raft(raft::Command::Propose(batch));
         }
     }
 
+    /// Handles a message from within this node's group.
     fn receive(&mut self, cx: &Context<'_>, from: NodeId, body: Body) {
         match body {
-            // The leader sends the entries again, and its heartbeats still pass.
+            // Appends are dropped while the replica is too far behind. The leader sends the entries
+            // again, and its heartbeats still pass.
             Body::Raft(raft::Message::Append { .. }) if self.backlog.is_full() => {}
             Body::Raft(message) => self.inputs.push_back(Input::Receive { from, message }),
             Body::Forward(batch) if Batch::<S::Command>::decode(&batch).is_some() => self.propose(batch),
@@ -250,7 +276,9 @@ impl<S: StateMachine> Member<S> {
         if self.unreadable.is_some_and(|(_, at)| cx.now.since(at) > UNREADABLE_LASTS) {
             self.unreadable = None;
         }
-        // A batch probably only waits for this node's replica, but the backlog may never empty.
+        // The session's ticks make it repeat a batch that is not applied yet. While there is a
+        // backlog, the batch probably only waits for this node's replica. But the backlog may never
+        // empty, so some ticks count even then.
         if self.backlog.is_empty() || self.ticks.is_multiple_of(BUSY_TICKS) {
             self.session.tick();
         }
@@ -304,13 +332,16 @@ impl<S: StateMachine> Member<S> {
         }
     }
 
-    /// Ends all requests. The node takes no part in its group any more.
+    /// Fails all requests with this reason, and the start too if the state is not loaded yet. The
+    /// node takes no part in its group any more.
     fn end(&mut self, reason: &str, fx: &mut Fx<'_, S>) {
         if self.loaded.is_none() {
             fx.emit(Err(reason.to_owned()));
         }
         let mut requests = self.reads.drain();
         requests.extend(self.changes.drain());
+        // The session returns only requests that are in batches, and forms few batches at a time.
+        // These batches are never sent.
         while self.session.bytes() > 0 {
             self.session.due(true);
             requests.extend(self.session.finish(self.session.id(), u64::MAX));
@@ -330,7 +361,7 @@ impl<S: StateMachine> Machine for Member<S> {
     type Timer = Timer;
     type Command = Command<S::Command>;
     type Reply = Result<Option<S::Output>, Error>;
-    /// The state is loaded, or cannot be.
+    /// Says that the state is loaded, or why it cannot be. The start of a node waits for this.
     type Event = Result<(), String>;
     type Write = Write;
     type Job = Job;
@@ -348,6 +379,7 @@ impl<S: StateMachine> Machine for Member<S> {
         }
 
         self.open_raft();
+        // Acting on Raft's results can give it further inputs, such as proposals.
         while self.ending.is_none() {
             while let Some(input) = self.inputs.pop_front() {
                 self.step_raft(cx, input, fx);
@@ -378,6 +410,7 @@ impl<S: StateMachine> Machine for Member<S> {
 struct Nest {
     origin: u64,
     events: Vec<raft::Event>,
+    /// Raft's replies to the requests for a read index.
     reads: Vec<(RequestId, raft::Reply)>,
     /// The oldest write that Raft still needs, if it has asked to forget the earlier ones.
     begins: Option<Ticket>,

@@ -1,4 +1,7 @@
 //! The types of a member's interface.
+//!
+//! `founding.rs` explains how the messages outside a group are used. A `Job` goes to the replica,
+//! which owns the state and answers with a `Done`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,26 +32,28 @@ pub(crate) struct Settings {
 /// What tells a group from all others, and its configuration before the first entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Founding {
+    /// A random number that identifies the group.
     pub origin: u64,
     pub founders: BTreeSet<NodeId>,
 }
 
-/// A node's place in its group.
+/// A node's durable record of its group.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) struct Charter {
     pub founding: Founding,
-    /// A committed index at which this node was a member.
+    /// A committed index at which this node was a member; `None` while it is still joining.
     pub joined: Option<Index>,
 }
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// From a node without a group, with the number of founders that it expects; 0 if it founds
-    /// none.
+    /// none, or objects to a founding.
     Seeking {
         founders: u32,
     },
-    /// From a node with a group. Both are answered with a `View`.
+    /// From a node with a group. `is_joining` asks the leader to add it. A node with a group
+    /// answers this and `Seeking` with a `View`.
     Hello {
         origin: u64,
         is_joining: bool,
@@ -68,12 +73,15 @@ pub(crate) struct View {
     pub leader: Option<NodeId>,
 }
 
+/// A message between the nodes of one group.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Body {
     Raft(raft::Message),
     /// A batch of commands, for the leader to propose.
     Forward(Bytes),
+    /// Asks the leader for a change that concerns this node id.
     Change(Change, NodeId),
+    /// The digest of the sender's state at the mark with this index (`comparison.rs`).
     Digest(Index, u64),
 }
 
@@ -81,13 +89,16 @@ pub(crate) enum Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Change {
     Remove,
+    /// Transfer the leadership to the member.
     Lead,
 }
 
-/// The first two variants are those of `synod_protocols`' `Replicated`, so that its data opens.
+/// The first two variants are those of `Replicated` in `synod_protocols`, so that a log which it
+/// has written can be opened.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 pub(crate) enum Write {
     Raft(raft::Write),
+    /// A piece of a snapshot in such a log. This crate reads them, and writes none.
     Piece(Piece),
     Charter(Charter),
 }
@@ -104,7 +115,7 @@ pub(crate) enum Command<C> {
     Apply(C),
     /// Answered when the state includes all that was committed before.
     Read,
-    /// Tried for this long, on the member of this number.
+    /// A change of the member with this number, which is tried for at most this long.
     Change(Change, u32, Duration),
 }
 
@@ -112,11 +123,13 @@ pub(crate) enum Command<C> {
 pub(crate) enum Job {
     /// Loads the snapshot, which must include the base of the log.
     Load {
+        /// The session of this process, whose batches get their outputs returned.
         session: u64,
+        /// The entry after which the log begins; `None` if Raft has not written one yet.
         base: Option<SnapshotMeta>,
         pieces: Vec<Piece>,
     },
-    /// Applies entries, and takes a digest after the one with this index.
+    /// Applies entries, and takes a digest after the one with this index, if one is given.
     Apply(Vec<Entry>, Option<Index>),
     Save(SnapshotMeta),
     Raft(raft::Job),
@@ -124,15 +137,18 @@ pub(crate) enum Job {
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Done<O> {
+    /// The snapshot that was loaded, `None` if there is none, or why the state cannot be loaded.
     Loaded(Result<Option<Saved>, String>),
     Applied {
+        /// The last entry that the state includes.
         index: Index,
         /// The number of each batch of this process, with its outputs.
         outputs: Vec<(u64, Vec<O>)>,
+        /// The index of the mark, and the digest of the state there.
         digest: Option<(Index, u64)>,
     },
     Saved(Result<Saved, String>),
-    /// A received snapshot has replaced the state. It has this many batches of this process.
+    /// A received snapshot has replaced the state. It includes this many batches of this process.
     Received(Saved, u64),
     /// Why a snapshot could not be sent or received.
     TransferFailed(String),
