@@ -1,4 +1,5 @@
-//! The binary form of pages.
+//! The binary form of bbolt's pages, for the reader and the writer. The parent module describes the
+//! format.
 
 /// The page size that is written: that of etcd on most machines.
 pub const PAGE_BYTES: usize = 4_096;
@@ -61,19 +62,21 @@ impl Header {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     pub page_bytes: u32,
-    /// The page of the tree of buckets.
+    /// The root page of the tree of buckets.
     pub root: u64,
     /// The page of the list of free pages.
     pub free_list: u64,
     /// The number of pages in the file.
     pub pages: u64,
+    /// The number of the transaction that wrote it. Of the two meta pages, the higher one counts.
     pub transaction: u64,
 }
 
 impl Meta {
-    /// A whole page.
+    /// Encodes the whole meta page with this number.
     pub fn encode_page(&self, number: u64) -> Vec<u8> {
         let mut out = Header { number, kind: META, count: 0, overflow: 0 }.encode().to_vec();
+        // The zero is the flags of the file.
         for number in [MAGIC, VERSION, self.page_bytes, 0] {
             out.extend_from_slice(&number.to_le_bytes());
         }

@@ -17,7 +17,7 @@ use super::format::{
 const LONG_PAGE_BYTES_MAX: u64 = 256 << 20;
 /// Branches have two children at least, so no tree is deeper.
 const DEPTH_MAX: usize = 64;
-/// What a bucket's value has before a page that is stored within it.
+/// The bytes at the start of a bucket's value. A page that is stored within the value follows them.
 const BUCKET_HEADER_BYTES: usize = 16;
 
 /// Bytes that can be read at any offset.
@@ -146,14 +146,15 @@ impl<'f, F: ReadAt + ?Sized> Reader<'f, F> {
         Ok(bucket)
     }
 
+    /// The tree of buckets, whose entries are their names and values.
     fn root(&self) -> Result<Bucket<'_, F>, BboltError> {
         let mut root = Bucket::new(self, BUCKET);
         root.enter(self.meta.root)?;
         Ok(root)
     }
 
-    /// A bucket's value is the number of its root, and a number that etcd does not use. Without a
-    /// root, the only page follows.
+    /// Opens the bucket with this value, which is the number of its root and a number that etcd
+    /// does not use. If the root is 0, the bucket's only page follows within the value.
     fn open_bucket(
         &self,
         value: &Bytes,
@@ -235,7 +236,9 @@ struct Page {
 }
 
 impl Page {
-    /// Skips the children of a branch that have only smaller keys, and takes the next one.
+    /// Skips the children of a branch that have only smaller keys, and takes the next one. Returns
+    /// its page number, or `None` if the branch is malformed. A branch's element has the position
+    /// and the length of the child's first key, and the child's number.
     fn skip_to(&mut self, key: &[u8]) -> Option<u64> {
         let mut child = None;
         while self.next < usize::from(self.header.count) {
@@ -286,8 +289,10 @@ pub struct Bucket<'r, F: ?Sized> {
     reader: &'r Reader<'r, F>,
     /// The flags that all elements must have.
     flags: u32,
+    /// The pages from the root down to the next entry. It is empty at the end.
     path: Vec<Page>,
-    /// How many pages the tree may still have.
+    /// How many pages the tree may still have. A walk that needs more pages than the file has runs
+    /// in a circle.
     pages_left: u64,
     /// The key that was returned last. The next one must be greater.
     last: Option<Bytes>,
@@ -298,6 +303,7 @@ impl<'r, F: ReadAt + ?Sized> Bucket<'r, F> {
         Self { reader, flags, path: Vec::new(), pages_left: reader.meta.pages, last: None }
     }
 
+    /// Descends into the page with this number.
     fn enter(&mut self, number: u64) -> Result<(), BboltError> {
         let page = self.reader.page(number)?;
         let pages = u64::from(page.header.overflow) + 1;

@@ -1,4 +1,7 @@
 //! Writes a file from its beginning to its end.
+//!
+//! Entries arrive in order, so each tree is built from its leaves up. A page is written as soon as
+//! it is full, and its first key and its number become an element of the level above.
 
 use bytes::Bytes;
 
@@ -47,6 +50,7 @@ pub fn write<E>(
 /// Takes the buckets of a file.
 pub struct Buckets<'w, E> {
     pages: Pages<'w, E>,
+    /// The tree of buckets, which gets an entry for each finished bucket.
     buckets: Tree,
     /// The bucket that takes entries, with its name.
     open: Option<(Bytes, Tree)>,
@@ -79,6 +83,7 @@ impl<'w, E> Buckets<'w, E> {
         tree.put(&mut self.pages, key, value)
     }
 
+    /// Finishes the open bucket, and enters it in the tree of buckets.
     fn close(&mut self) -> Result<(), E> {
         let Some((name, tree)) = self.open.take() else { return Ok(()) };
         let root = tree.finish(&mut self.pages)?;
@@ -96,6 +101,7 @@ impl<'w, E> Buckets<'w, E> {
     }
 }
 
+/// The output, which numbers the pages.
 struct Pages<'w, E> {
     /// The number of the next page that is written.
     next: u64,
@@ -133,8 +139,9 @@ impl Level {
         self.elements.push(element);
     }
 
-    /// How many of the elements make the next page, once there are too many for one. bbolt needs
-    /// two children in each branch, so the last two stay for the next one.
+    /// How many of the elements make the next page, once there are too many for one. The last
+    /// element of a leaf stays for the next page. bbolt needs two children in each branch, so there
+    /// the last two stay.
     fn full(&self) -> Option<usize> {
         let kept = if self.kind == LEAF { 1 } else { 2 };
         let taken = self.elements.len().checked_sub(kept)?;
@@ -177,7 +184,7 @@ impl Tree {
     }
 
     /// Writes a page of the first elements of a level, and adds it to the level above unless it is
-    /// the root.
+    /// the root. Returns its number.
     fn write_page<E>(&mut self, pages: &mut Pages<'_, E>, depth: usize, taken: usize) -> Result<u64, E> {
         let level = &mut self.levels[depth];
         let elements: Vec<Element> = level.elements.drain(..taken).collect();
@@ -203,6 +210,7 @@ impl Tree {
     }
 }
 
+/// Encodes a page whose content takes `bytes`, and pads it to a whole number of pages.
 fn encode_page(number: u64, kind: u16, flags: u32, elements: &[Element], bytes: usize) -> Vec<u8> {
     let bytes = bytes.next_multiple_of(PAGE_BYTES);
     let overflow = (bytes / PAGE_BYTES - 1) as u32;

@@ -1,4 +1,8 @@
 //! Recent counts of key ranges at past revisions, shared by the readers of one store.
+//!
+//! A client that lists a range in pages asks each time for the rest of the range, and each answer
+//! has the number of keys in that rest. With the count of the page before, only the keys between
+//! the two starts need to be counted (`mvcc/range_counts.rs`).
 
 use std::{
     collections::VecDeque,
@@ -9,7 +13,7 @@ use bytes::Bytes;
 
 use super::Span;
 
-/// The number of counts that are kept: enough for that many lists at a time.
+/// The number of counts that are kept: enough for that many paged lists at a time.
 const COUNTS_MAX: usize = 256;
 /// A range with longer bounds is not kept, which limits the cache to half a MiB.
 const BOUND_BYTES_MAX: usize = 1_024;
@@ -21,6 +25,7 @@ const BOUND_BYTES_MAX: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct CountCache(Mutex<VecDeque<Count>>);
 
+/// The number of keys in a span at a revision.
 #[derive(Debug)]
 struct Count {
     revision: i64,
@@ -29,7 +34,8 @@ struct Count {
 }
 
 impl CountCache {
-    /// The start and the count of the smallest known span that contains `span` and ends with it.
+    /// The start and the count of the smallest span known at `revision` that contains `span` and
+    /// has the same end.
     pub(crate) fn nearest(&self, revision: i64, span: &Span) -> Option<(Bytes, u64)> {
         let counts = self.lock();
         let usable = counts.iter().filter(|count| {

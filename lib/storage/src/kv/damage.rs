@@ -4,13 +4,14 @@ use bytes::Bytes;
 
 use super::{Batch, KvError, Space, Span};
 
-/// The words in the cause of damage for which the system has given an error, and for a missing
-/// file. The released type cannot take another variant.
+/// The words by which the text in `KvError::Damaged` says that the system has given an error, or
+/// that a file is missing. The text is searched for them, because the released type cannot take
+/// another variant.
 pub(super) const UNREADABLE: &str = "cannot be read";
 pub(super) const MISSING: &str = "is missing";
 
 impl KvError {
-    /// Whether it is damage for which the system has given an error, and no wrong bytes.
+    /// Whether it is damage that showed as an error of the system, and not as wrong bytes.
     #[doc(hidden)]
     pub fn is_unreadable(&self) -> bool {
         matches!(self, KvError::Damaged { cause, .. } if cause.contains(UNREADABLE))
@@ -32,7 +33,8 @@ pub(crate) fn is_passing_cause(words: &str) -> bool {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Findings {
-    /// Entries whose heads could be read, and whose tails could not.
+    /// The keys of entries with a damaged value: its head, which is stored with the key, could be
+    /// read, and its tail in a value file could not.
     pub values: Vec<(Space, Bytes)>,
     /// The state of the blocks that hold the keys.
     pub blocks: Blocks,
@@ -58,7 +60,8 @@ impl Blocks {
     }
 }
 
-/// Makes the batch that records the spans whose entries may have been lost.
+/// The store's callback for [`Kv::excise`](super::Kv::excise). It gets the spans whose entries may
+/// have been lost, and returns the batch that records them.
 pub type RecordLoss<'r> = &'r mut dyn FnMut(&[(Space, Span)]) -> Batch;
 
 /// Names the entry in the error for its damaged value.

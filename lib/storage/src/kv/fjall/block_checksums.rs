@@ -48,7 +48,7 @@ pub const HEADER_BYTES: usize = Header::serialized_len();
 /// A table is read in pieces that stay in the processor's cache.
 const PIECE_BYTES: usize = 128 << 10;
 
-/// The blocks of a table.
+/// The *list* of a table: the offset and the checksum of each of its blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BlockChecksums {
     /// In the order of their offsets.
@@ -59,7 +59,7 @@ pub struct BlockChecksums {
     end_offset: u64,
     /// The length of the table.
     pub file_bytes: u64,
-    /// The checksum of all from `end_offset` on.
+    /// The checksum of the table's end, which is everything from `end_offset` on.
     end_checksum: u64,
 }
 
@@ -113,7 +113,7 @@ impl BlockChecksums {
         found.is_ok_and(|at| self.blocks[at].checksum == short_checksum(header))
     }
 
-    /// The places of all blocks before the end.
+    /// The byte ranges of all listed blocks.
     pub fn places(&self) -> impl Iterator<Item = Range<usize>> {
         let starts = self.blocks.iter().map(|block| block.offset as usize);
         let ends = starts.clone().skip(1).chain([self.end_offset as usize]);
@@ -131,6 +131,8 @@ impl BlockChecksums {
         Ok(xxh3_64(&end) == self.end_checksum)
     }
 
+    /// Makes the list in one pass over a table, which `read` gives piece by piece at each offset.
+    /// `None` if the table does not have the `expected` checksum.
     fn compute(
         file_bytes: u64,
         expected: u128,
@@ -141,15 +143,18 @@ impl BlockChecksums {
         // The pieces overlap, so that each header is whole in the piece in which it begins.
         let mut buffer = vec![0; file_bytes.min((PIECE_BYTES + HEADER_BYTES) as u64) as usize];
         let mut has_reached_end = false;
-        // A second read of the end might give other bytes than those that were verified.
+        // The end is hashed in the same pass, because a second read might give other bytes than
+        // those that were verified.
         let mut end_hasher = Xxh3Default::new();
 
         for start in (0..file_bytes).step_by(PIECE_BYTES) {
             let length = (file_bytes - start).min(buffer.len() as u64) as usize;
             let piece = &mut buffer[..length];
             read(piece, start)?;
+            // The piece without its overlap with the next one.
             let own_bytes = length.min(PIECE_BYTES);
             hasher.update(&piece[..own_bytes]);
+            // `end_offset` is where the next block begins, until no block is found there.
             while !has_reached_end && list.end_offset < start + own_bytes as u64 {
                 has_reached_end = !list.push(&piece[(list.end_offset - start) as usize..]);
             }
@@ -165,11 +170,11 @@ impl BlockChecksums {
         Ok(Some(list))
     }
 
-    /// Adds the block with which `rest` begins, and returns whether there is one. The byte with the
-    /// table's version follows the last one.
+    /// Adds the block with which `rest` begins, and returns whether there is one. The search stops
+    /// before the metadata, because lsm-tree writes a byte with the table's version in between.
     fn push(&mut self, rest: &[u8]) -> bool {
         let Some(header) = header_of(rest) else { return false };
-        // A table ends with the first entry beyond 64 MiB.
+        // Offsets fit into 32 bits, since a table ends with the first entry beyond 64 MiB.
         let Ok(offset) = u32::try_from(self.end_offset) else { return false };
         self.blocks.push(ListedBlock { offset, checksum: short_checksum(&header) });
         self.end_offset += HEADER_BYTES as u64 + u64::from(header.data_length);
@@ -233,7 +238,8 @@ fn create_anew(path: &Path) -> io::Result<File> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)?;
     }
-    // An old file may be shared with another generation.
+    // An old file is removed and not overwritten, because it may be a hard link that another
+    // generation shares.
     remove_file(path, Proof::FollowsFromOthers)?;
     File::create_new(path)
 }

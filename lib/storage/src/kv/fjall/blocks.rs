@@ -1,5 +1,9 @@
 //! Finds the blocks of a damaged table that can be trusted, and corrects single flipped bits.
 //!
+//! A table has its blocks with entries (*data* blocks) first, then those of its index and its
+//! filter, a byte with its version, a block of metadata, a table of contents and a trailer. A
+//! block's *place* is its range of bytes in the table.
+//!
 //! # Flipped bits
 //! A block has a header with a checksum of its own, and a payload with one of 128 bits. If exactly
 //! one bit is wrong, trying each bit finds it, and the checksum confirms the result. That takes
@@ -8,8 +12,9 @@
 //! # Trust
 //! A block is trusted if the table's list has it at its offset (`block_checksums.rs`). A table that
 //! was damaged before it had a list, as under an earlier version, has only the checksum of its
-//! file. Its sound blocks are trusted if flipped bits and zeros explain why that fails. Anything
-//! else may be the edge of a lost write, between whose edges old blocks look sound.
+//! file. Its sound blocks are trusted if flipped bits and zeros explain why that fails. Any other
+//! damage may be the edge of a write that the disk has lost. The old blocks that such a write
+//! should have replaced look sound, but are not the table's.
 
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
@@ -32,9 +37,10 @@ use super::{
     tree_format::has_sound_contents,
 };
 
-/// The time of a search grows with the square of the size, to some seconds for this one.
+/// The largest data block that is searched for a flipped bit. The time of a search grows with the
+/// square of the size, to some seconds for this one.
 const SEARCHED_DATA_BYTES_MAX: usize = 96 << 10;
-/// A larger filter or index is rebuilt sooner than it is searched.
+/// That limit for all other parts. A larger filter or index is rebuilt sooner than it is searched.
 const SEARCHED_BYTES_MAX: usize = 16 << 10;
 /// So many zeros in a row show that the disk has lost a sector.
 const ZEROS_MIN: usize = 64;
@@ -59,11 +65,13 @@ pub struct Remnant {
 /// The entries of a table that are left.
 pub struct Entries {
     pub sound: Vec<InternalValue>,
-    /// The keys of the tree that the lost blocks may have had.
+    /// The spans of keys that the lost blocks may have had. The keys begin with their space's
+    /// number.
     pub lost: Vec<Span>,
 }
 
 /// Compares the content of a table with its `checksum`, and corrects it in memory where it can.
+/// `list` is the table's list of checksums, if it has one.
 pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums>) -> Inspection {
     let remnant = match list {
         Some(list) => {
@@ -76,7 +84,8 @@ pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums
         return Inspection::Sound(list);
     }
 
-    // A bit may be flipped behind the last sound block of entries, filter or index.
+    // A bit may also be flipped behind the last sound block of entries, filter or index. The
+    // checksum of the whole file can find that one.
     let is_before_end = |place: &&Range<usize>| block_type(table, place) != Some(BlockType::Meta);
     let end = remnant.blocks.iter().rfind(is_before_end).map_or(0, |last| last.end);
     correct_end(table, end, checksum);
@@ -87,7 +96,7 @@ pub fn inspect(table: &mut Vec<u8>, checksum: u128, list: Option<&BlockChecksums
 }
 
 impl Inspection {
-    /// The blocks that are sound, also if these are all.
+    /// The blocks that are sound, which in a sound table are all.
     pub fn into_remnant(self) -> Remnant {
         match self {
             Inspection::Damaged(remnant) => remnant,
@@ -101,9 +110,11 @@ impl Inspection {
 }
 
 impl Remnant {
-    /// The entries of the sound blocks of a `table` that has had no other keys than `keys`.
+    /// The entries of the sound blocks of a `table`, and the spans that were lost between them. All
+    /// keys of the table are known to be within `keys`.
     pub fn entries(&self, table: &[u8], keys: Span) -> Entries {
         let mut entries = Entries { sound: Vec::new(), lost: Vec::new() };
+        // The keys after the last block that was taken. A block outside them is out of order.
         let mut rest = keys;
         let mut expected_offset = 0;
 
@@ -123,6 +134,8 @@ impl Remnant {
             entries.sound.extend(found);
         }
 
+        // Unless the last block that was taken is known to be the last data block, more may be
+        // lost.
         if self.data_bytes != Some(expected_offset) {
             entries.lost.push(rest);
         }
@@ -160,6 +173,7 @@ pub fn restore_table(path: &Path, content: &[u8], checksum: u128) -> io::Result<
     file.sync_data()
 }
 
+/// The blocks that match the table's list, possibly after a correction in `table`.
 fn listed_blocks(table: &mut [u8], list: &BlockChecksums) -> Remnant {
     let mut blocks = Vec::new();
     for place in list.places() {
@@ -173,6 +187,7 @@ fn listed_blocks(table: &mut [u8], list: &BlockChecksums) -> Remnant {
     Remnant { blocks, is_trusted: true, data_bytes: Some(list.data_bytes as usize) }
 }
 
+/// The sound blocks of a table without a list, possibly after a correction in `table`.
 fn unlisted_blocks(table: &mut [u8]) -> Remnant {
     let mut blocks = sound_blocks(table);
     drop_unindexed(table, &mut blocks);
@@ -190,7 +205,8 @@ fn end_of_data(table: &[u8], blocks: &[Range<usize>]) -> Option<usize> {
     (blocks[after].start == end).then_some(end)
 }
 
-/// The places of the blocks whose own checksums match, in order.
+/// The places of the blocks whose own checksums match, possibly after a correction, in order. After
+/// a damaged header, the search goes on at the next magic bytes.
 fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
     let mut blocks = Vec::new();
     let mut offset = 0;
@@ -211,7 +227,8 @@ fn sound_blocks(table: &mut [u8]) -> Vec<Range<usize>> {
     blocks
 }
 
-/// A user's value in a damaged block may look like a block, but no index leads there.
+/// Drops the blocks that begin inside another one, according to the index. A user's value in a
+/// damaged block may look like a block.
 fn drop_unindexed(table: &[u8], blocks: &mut Vec<Range<usize>>) {
     let indexes = blocks.iter().filter_map(|place| block_at(table, place, BlockType::Index));
     let mut indexed = Vec::new();
@@ -228,20 +245,22 @@ fn drop_unindexed(table: &[u8], blocks: &mut Vec<Range<usize>>) {
     });
 }
 
-/// Whether a table has damage between its sound `blocks` or behind them, and all of it is zeros, a
-/// cut, or within the payload of a filter or an index.
+/// Whether the failure of the table's checksum is explained: there is damage between its sound
+/// `blocks` or behind them, and all of it is zeros, a cut-off end, or within the payload of a
+/// filter or an index.
 fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
     let has_zeros = |bytes: &[u8]| bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= ZEROS_MIN);
     let mut holes = Vec::new();
     let mut end = 0;
     for place in blocks {
-        // The byte with the table's version is between two blocks.
+        // A shorter gap is no hole: the byte with the table's version is between two blocks.
         if place.start >= end + HEADER_BYTES {
             holes.push(&table[end..place.start]);
         }
         end = place.end;
     }
 
+    // Whether a hole is exactly one block without entries, whose header is sound.
     let is_derived = |hole: &[u8]| {
         // The byte with the table's version follows the last filter.
         header_of(hole).is_some_and(|header| {
@@ -253,9 +272,12 @@ fn is_explained(table: &[u8], blocks: &[Range<usize>]) -> bool {
         return false;
     }
 
+    // The end is cut off or destroyed, which explains the failure.
     if !has_sound_contents(table) {
         return true;
     }
+    // If the metadata is sound, only a hole can explain the failure. Otherwise zeros after the last
+    // sound block must.
     let ends_with_metadata =
         blocks.last().is_some_and(|last| block_type(table, last) == Some(BlockType::Meta));
     if ends_with_metadata { !holes.is_empty() } else { has_zeros(&table[end..]) }
@@ -279,12 +301,14 @@ fn block_at(table: &[u8], place: &Range<usize>, expected: BlockType) -> Option<B
     Block::from_reader(&mut &table[place.clone()], CompressionType::None).ok()
 }
 
-/// Returns whether the header with which `bytes` begin is sound now.
+/// Corrects a flipped bit, if any, in the header with which `bytes` begin. Returns whether it is
+/// sound then.
 fn correct_header(bytes: &mut [u8], is_sound: impl Fn(&[u8]) -> bool) -> bool {
     bytes.get_mut(..HEADER_BYTES).is_some_and(|header| is_sound(header) || flip_until(header, is_sound))
 }
 
-/// Returns whether the payload of a block with a sound header is sound now.
+/// Corrects a flipped bit, if any, in the payload of a block with a sound header. Returns whether
+/// it is sound then.
 fn correct_payload(block: &mut [u8]) -> bool {
     let Some(header) = header_of(block) else { return false };
     let is_sound = |payload: &[u8]| xxh3_128(payload) == header.checksum.into_u128();

@@ -16,7 +16,7 @@ use super::{
     removal::{Proof, remove_file},
 };
 
-/// The lists of a tree.
+/// The files with the lists of one tree, which are named after the numbers of their tables.
 pub struct ChecksumFiles {
     folder: PathBuf,
     /// The tables that have a list, or are getting one.
@@ -24,7 +24,8 @@ pub struct ChecksumFiles {
 }
 
 impl ChecksumFiles {
-    /// The check before the opening has replaced the lists that do not fit their tables.
+    /// Takes each existing file for a valid list. The check before the opening
+    /// (`recovery_check.rs`) has replaced those that do not fit their tables.
     pub fn open(tree: &Path) -> Self {
         let folder = tree.join(CHECKSUMS);
         let files = fs::read_dir(&folder).into_iter().flatten().flatten();
@@ -32,14 +33,15 @@ impl ChecksumFiles {
         Self { folder, listed: Mutex::new(listed) }
     }
 
-    /// Writes the lists of new tables, and removes those of old ones. Fails if a new table is not
-    /// as it was written.
+    /// Writes the lists of new tables, and removes those of tables that are gone. It is called
+    /// after each flush and merge. Fails if a new table is not as it was written.
     pub fn follow(&self, tree: &AnyTree) -> Result<(), KvError> {
         let mut listed = self.listed.lock().unwrap_or_else(PoisonError::into_inner);
         let version = tree.current_version();
         let ids = BTreeSet::from_iter(version.iter_tables().map(Table::id));
         let before = std::mem::replace(&mut *listed, ids.clone());
-        // A flush must not wait while the result of a merge is read.
+        // The tables are read without the lock, so that a flush does not wait while the result of a
+        // merge is read.
         drop(listed);
         for id in before.difference(&ids) {
             // The next opening tries again.
@@ -57,7 +59,7 @@ impl ChecksumFiles {
     }
 }
 
-/// Reads a whole table, and compares it with the manifest.
+/// Reads a whole table, compares it with the checksum in the manifest, and returns its list.
 pub fn verify(table: &Table) -> Result<BlockChecksums, KvError> {
     let read = BlockChecksums::of_file(&table.path, table.checksum().into_u128());
     read.map_err(unreadable(&table.path))?.ok_or_else(|| damaged(&table.path, "a checksum does not match"))

@@ -1,4 +1,9 @@
-//! The collector: frees the space of dead values, and converts a store of the format before.
+//! The collector: frees the space of dead values, and converts a store from format 3 to format 4.
+//!
+//! In format 4, a table has only the *head* of a large value, and a *pointer* to its *tail* in a
+//! value file (`separation.rs`). A tail is *dead*, or *released*, once it has lost its last
+//! pointer. The *ledger* lists the value files, and has the estimate of the released bytes
+//! (`value_set.rs`).
 //!
 //! # How it works
 //! A round has up to three phases, each of which takes short steps.
@@ -37,7 +42,8 @@ use super::{
     tables::Tables,
 };
 
-/// A scan is due when as much is released as it reads, within these fractions of the store.
+/// A scan is due when as many bytes are released as it would read, which is the size of the tables.
+/// That threshold is kept between the store's size divided by the first and by the second of these.
 const RELEASED_FRACTIONS: [u64; 2] = [10, 4];
 /// A store that has changed is scanned after this time, whatever the estimate says.
 const SCAN_EVERY: Duration = Duration::from_secs(5 * 60);
@@ -47,16 +53,17 @@ const SCANNING_SHARE: u32 = 200;
 const BYTES_PER_ENTRY: u64 = 256;
 /// A step that moves values ends after this time, because a flush may be waiting.
 const STEP_TIME_MAX: Duration = Duration::from_millis(200);
-/// The files that a step removes.
+/// The most files that a step removes.
 pub const REMOVED_FILES_MAX: usize = 16;
-/// Moves leave the space of this many memtables to the log, or half of what is free.
+/// Moves leave the space of this many memtables to the log, or half of the free space if that is
+/// less.
 const RESERVE_MEMTABLES: u64 = 8;
 /// No values are moved with less free space than this many memtables.
 const RESERVE_MEMTABLES_MIN: u64 = 2;
 /// The reserve of a conversion, in memtables. It frees nothing until the tables are merged.
 const CONVERSION_RESERVE_MEMTABLES: u64 = 32;
 /// On a disk without room for all moves, a round repeats its phases up to this many times. Each
-/// pass makes room for the next.
+/// such *pass* makes room for the next.
 const PASSES_MAX: u32 = 16;
 
 /// The collector of a generation.
@@ -69,15 +76,17 @@ pub struct Collector {
     is_thorough: bool,
     /// The number of small files that the last round has left.
     small_files: usize,
-    /// The passes of this round that had no room for all their victims.
+    /// The number of passes of this round that were *cramped*: they had no room for all their
+    /// victims.
     cramped_passes: u32,
-    /// Whether this is such a pass.
+    /// Whether the present pass is cramped and frees some space, so that another one is to follow.
     is_cramped: bool,
-    /// When the last scan ended.
+    /// When a scan last made a step, or [`Collector::review`] last called for one.
     scanned_at: Instant,
     /// How long the scans of its round have taken.
     scanning_time: Duration,
-    /// The number of batches at the last review that has called for a scan.
+    /// The number of written batches at the last review that has called for a scan. While it is the
+    /// same, the store has not changed.
     reviewed: Option<u64>,
     /// Whether a review has called for a round that has not begun yet.
     is_overdue: bool,
@@ -85,14 +94,18 @@ pub struct Collector {
 
 enum Phase {
     Idle,
+    /// The large values that are still in the tables are moved to value files.
     Convert(Cursor),
-    /// `released_bytes` is the ledger's number at the beginning.
+    /// `released_bytes` is the ledger's estimate at the beginning of the scan. `is_last` marks the
+    /// second scan of a pass, which chooses no victims.
     Scan {
         scan: LivenessScan,
         released_bytes: u64,
         is_last: bool,
     },
+    /// The entries that point into victims are flushed again.
     Move(Cursor),
+    /// The files that have left the ledger are removed from the disk.
     Remove,
 }
 
@@ -122,7 +135,8 @@ impl Collector {
         matches!(self.phase, Phase::Idle)
     }
 
-    /// Whether a round would be due if `more_bytes` were released.
+    /// Whether a round would be due if `more_bytes` were released in addition. A review, a pending
+    /// conversion and many new small files also make one due.
     pub fn is_due(&self, tables: &Tables, more_bytes: u64) -> bool {
         let released = tables.generation().values().ledger().released_bytes + more_bytes;
         let [least, most] = RELEASED_FRACTIONS.map(|fraction| tables.bytes() / fraction);
@@ -149,7 +163,8 @@ impl Collector {
         }
     }
 
-    /// Begins a round, in place of the present one.
+    /// Begins a round, in place of the present one. A thorough one frees all dead space, for a
+    /// defragmentation.
     pub fn begin(&mut self, tables: Arc<Tables>, is_thorough: bool) {
         self.victims.clear();
         self.is_thorough = is_thorough;
@@ -174,6 +189,7 @@ impl Collector {
         Ok(())
     }
 
+    /// Makes one step in `phase`, and returns the phase for the next step.
     fn advance(&mut self, phase: Phase, state: &EngineState) -> Result<Phase, KvError> {
         let generation = Arc::clone(state.tables().generation());
         Ok(match phase {
@@ -214,7 +230,8 @@ impl Collector {
         })
     }
 
-    /// Unlists the files that a scan has found empty, and chooses the victims.
+    /// Ends a scan: takes the files that it has found empty out of the ledger, and chooses the
+    /// victims. Returns the next phase.
     fn conclude(
         &mut self,
         state: &EngineState,
@@ -228,6 +245,7 @@ impl Collector {
         self.victims.clear();
 
         if !is_last {
+            // `room` is the number of live bytes that this pass may move.
             let free = generation.free_bytes()?;
             let room = (free - (RESERVE_MEMTABLES * self.layer_bytes).min(free / 2)) / 2;
             let room = if free > RESERVE_MEMTABLES_MIN * self.layer_bytes { room } else { 0 };
@@ -244,12 +262,14 @@ impl Collector {
                 ledger.unlist(usage.file);
             }
             ledger.dead_bytes = used.iter().map(Usage::dead_bytes).sum();
-            // Until the round is complete, another stays due.
+            // The estimate is lowered only when no victims are left. So if this round is cut short,
+            // another one stays due.
             if self.victims.is_empty() {
                 ledger.released_bytes -= released_bytes;
             }
         }
 
+        // An empty flush makes the changed ledger durable.
         self.write(state, &Memtable::default())?;
         self.small_files = self.count_small(&state.tables());
         Ok(if self.victims.is_empty() { Phase::Remove } else { Phase::Move(Cursor::default()) })
@@ -267,6 +287,7 @@ impl Collector {
         let mut moved = Memtable::default();
         let mut entries = 0;
         let began = Instant::now();
+        // The visitor returns whether this step goes on.
         let is_done = cursor.advance(&tables, |space, key, stored| {
             entries += 1;
             let moves = match stored.tail {
@@ -292,6 +313,7 @@ impl Collector {
         Ok(is_done)
     }
 
+    /// Flushes entries that the tables have already, and makes the new tables visible.
     fn write(&self, state: &EngineState, memtable: &Memtable) -> Result<(), KvError> {
         let tables = state.tables();
         flush(&tables, memtable, &self.victims, true)?;
@@ -299,6 +321,7 @@ impl Collector {
         Ok(())
     }
 
+    /// Fails if the disk has less free space than the reserve for a conversion or for a move.
     fn check_room(&self, tables: &Tables) -> Result<(), KvError> {
         let converts = is_unconverted(tables) && self.victims.is_empty();
         let reserve = if converts { CONVERSION_RESERVE_MEMTABLES } else { RESERVE_MEMTABLES_MIN };
@@ -323,12 +346,14 @@ pub fn room_to_convert(tables: &Tables) -> u64 {
     }
 }
 
+/// The phase for a new scan of these tables.
 fn scan(tables: Arc<Tables>, is_last: bool) -> Phase {
     let released_bytes = tables.generation().values().ledger().released_bytes;
     Phase::Scan { scan: LivenessScan::of(tables), released_bytes, is_last }
 }
 
-/// An engine learns its layout only after it was opened.
+/// Whether the engine has format 4, and knows its `Layout`, which says where values are divided.
+/// The store sets that only after the engine was opened.
 fn can_collect(tables: &Tables) -> bool {
     let format = tables.generation().format();
     format.separates_values() && format.layout().is_some()

@@ -1,5 +1,6 @@
 //! A compaction filter that keeps every entry. fjall calls it for each entry that a compaction
-//! writes, which is the chance to interrupt the compaction and to start early writeback.
+//! writes, which is the chance to interrupt the compaction and to start early writeback
+//! (`early_writeback.rs`). A compaction is fjall's word for a merge of tables.
 
 use std::{
     io,
@@ -24,12 +25,13 @@ pub struct WriteControl {
 }
 
 impl WriteControl {
-    /// Sets the directory of the tables.
+    /// Sets the directory of the tree whose tables are written.
     pub fn begin(&self, keyspace: &Path) {
         self.writeback.begin(keyspace);
     }
 
-    /// Counts `bytes` more. `written` is the number since the last writeback.
+    /// Counts `bytes` more, and begins a writeback if enough have gathered. `written` is the
+    /// caller's count of the bytes since the last one.
     pub fn add_written(&self, written: &mut usize, bytes: usize) {
         self.writeback.add_written(written, bytes);
     }
@@ -64,6 +66,7 @@ impl Factory for FilterFactory {
 
 struct Filter {
     control: Arc<WriteControl>,
+    /// The bytes that this compaction has written since the last writeback.
     written: usize,
 }
 

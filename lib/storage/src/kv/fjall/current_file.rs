@@ -1,4 +1,7 @@
 //! The file `CURRENT`, which names the live generation, and the directories of generations.
+//!
+//! It has one line, such as `generation 7 format 3`, and no checksum. An *original* is an earlier
+//! generation that the live one keeps after damage (`originals.rs`).
 
 use std::{
     collections::BTreeSet,
@@ -22,7 +25,8 @@ pub const GENERATION_PREFIX: &str = "generation-";
 const FORMAT_WHOLE: &str = "format 3";
 /// The format with value files. Older programs refuse it, and their error quotes this text.
 const FORMAT_SEPARATED: &str = "format 4, for Synod 0.1.3 or later";
-/// These two while the live generation has originals, which older programs would remove.
+/// This text and the next replace those of formats 3 and 4 while the live generation has originals.
+/// Older programs refuse them, and would otherwise remove the originals.
 const FORMAT_WHOLE_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 3)";
 const FORMAT_SEPARATED_WITH_ORIGINALS: &str = "format 5, for Synod 0.1.5 or later until repaired (then 4)";
 const FORMATS: [&str; 4] =
@@ -40,9 +44,9 @@ pub enum Current {
     Missing,
     /// The first generation was being created.
     Creating,
-    /// It has this text, which no version writes.
+    /// It has this text, which no version writes. The text is empty if a bad sector hides it.
     Damaged(String),
-    /// The live generation.
+    /// The live generation. `separates_values` says that it has format 4, with value files.
     Generation { number: u64, separates_values: bool },
 }
 
@@ -55,6 +59,7 @@ pub fn read_current(directory: &Path) -> Result<Current, KvError> {
     }
 }
 
+/// Parses the content of the file at `path`. Only the format of a later version is an error.
 pub fn parse_current(path: &Path, text: &[u8]) -> Result<Current, KvError> {
     let text = String::from_utf8_lossy(text);
     if text == CREATING {
@@ -82,7 +87,8 @@ fn generation_and_format(text: &str) -> Option<(u64, &str)> {
     Some((number.parse().ok()?, format))
 }
 
-/// Whether a text names the format of a later version, and is no known one with a flipped bit.
+/// Whether a text names the format of a later version, and is not just a known text with one
+/// flipped bit.
 fn is_later(format: &str) -> bool {
     let is_flipped = |known: &&str| {
         let bits = known.bytes().zip(format.bytes()).map(|(one, other)| (one ^ other).count_ones());
@@ -174,8 +180,8 @@ pub fn generations(directory: &Path) -> Result<Vec<u64>, KvError> {
     Ok(numbers)
 }
 
-/// Removes all generations but the `needed` ones. One that resists, as a damaged file may, is tried
-/// again at the next opening.
+/// Removes all generations but the `needed` ones. One that cannot be removed, as can happen with a
+/// damaged file, is tried again at the next opening.
 pub fn remove_generations(directory: &Path, needed: &BTreeSet<u64>) -> Result<(), KvError> {
     for number in generations(directory)? {
         if !needed.contains(&number) {

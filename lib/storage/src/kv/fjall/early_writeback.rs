@@ -1,15 +1,15 @@
 //! Starts to write tables to the disk while they are made, not only when they are complete.
 //!
 //! # Problem
-//! The engine syncs a table when it is complete: megabytes at once. Clients wait for syncs of the
-//! log, and the next one waits until the disk has written the table: 5 to 10 ms on a disk that
-//! serves one request after the other.
+//! fjall syncs a table when it is complete: megabytes at once. Clients wait for syncs of the log,
+//! and the next one waits until the disk has written the table: 5 to 10 ms on a disk that serves
+//! one request after the other.
 //!
 //! # How it works
 //! Flushes and compactions count their written bytes here. After every [`PIECE_BYTES`], a request
 //! makes the kernel begin writing the new parts of the newest tables. No thread waits for that, and
-//! little is left for the sync. The engine does not say which files it writes, but it numbers them.
-//! If that ever changes, no file will be found, and syncs will take longer again.
+//! little is left for the sync. fjall does not say which files it writes, but it numbers them. If
+//! that ever changes, no file will be found, and syncs will take longer again.
 
 use std::{
     fs::{self, File},
@@ -32,6 +32,7 @@ const GAP_MAX: u64 = 4;
 /// Writes out the new tables of a keyspace.
 #[derive(Debug, Default)]
 pub struct EarlyWriteback {
+    /// The folder of the tables, and those that are being written. Unset until `begin`.
     tables: OnceLock<(PathBuf, Mutex<Tables>)>,
 }
 
@@ -39,26 +40,27 @@ pub struct EarlyWriteback {
 struct Tables {
     /// The lowest number that the next table can have.
     next: u64,
-    /// Oldest first.
+    /// The tables that may still be growing, the oldest first.
     newest: Vec<NewTable>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NewTable {
     number: u64,
-    /// How many of its bytes are being written to the disk.
+    /// The offset up to which its writeback has been requested.
     begun: u64,
 }
 
 impl EarlyWriteback {
-    /// Sets the directory of the tables.
+    /// Sets the directory of the tree whose tables are written.
     pub fn begin(&self, keyspace: &Path) {
         let folder = keyspace.join("tables");
         let next = highest_number(&folder).unwrap_or_default();
         self.tables.get_or_init(|| (folder, Mutex::new(Tables { next, newest: Vec::new() })));
     }
 
-    /// Counts `bytes` more. `written` is the number since the last writeback.
+    /// Counts `bytes` more, and begins a writeback if enough have gathered. `written` is the
+    /// caller's count of the bytes since the last one.
     pub fn add_written(&self, written: &mut usize, bytes: usize) {
         *written += bytes;
         if *written >= PIECE_BYTES {
@@ -74,7 +76,8 @@ impl Tables {
     fn write_out(&mut self, folder: &Path) {
         self.find_new(folder);
         if self.begin_writing(folder) == 0 {
-            // Small tables may have come and gone unnoticed.
+            // Nothing was found to write. Small tables may have come and gone unnoticed, so that
+            // the present one is further ahead than `find_new` looks.
             self.next = highest_number(folder).unwrap_or_default().max(self.next);
             self.find_new(folder);
             self.begin_writing(folder);
@@ -92,7 +95,8 @@ impl Tables {
         self.newest.drain(..old);
     }
 
-    /// Returns how many bytes there were to write.
+    /// Begins the writeback of the new part of each table, and forgets the complete ones. Returns
+    /// how many bytes there were to write.
     fn begin_writing(&mut self, folder: &Path) -> u64 {
         let mut new = 0;
         self.newest.retain_mut(|NewTable { number, begun }| {
@@ -107,7 +111,8 @@ impl Tables {
     }
 }
 
-/// Returns the table's length, unless it is complete: then the engine syncs it.
+/// Begins the writeback of a table from the offset `begun` on, and returns its length. A table with
+/// a trailer is complete, and fjall syncs it: then this does nothing, and returns `None`.
 fn begin_writing(table: &Path, begun: u64) -> io::Result<Option<u64>> {
     let file = File::open(table)?;
     let mut end = [0; TRAILER_BYTES];

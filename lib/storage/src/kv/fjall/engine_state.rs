@@ -3,6 +3,11 @@
 //! There are two main locks. `visible` protects what readers see. It is held only briefly, never
 //! while a file is read or written. `status` protects the progress of flushes and compactions,
 //! requests for more, and failures. To hold both, lock `status` first.
+//!
+//! Progress is counted in *batches* since the opening: so many were written, are frozen for a
+//! flush, or are durable. A *trouble* is a failure of a job that is being retried, and a *failure*
+//! ends the engine. The *collector* frees the space of dead values, on the flusher's thread
+//! (`collector.rs`).
 
 use std::{
     sync::{
@@ -61,7 +66,8 @@ pub struct EngineState {
     status: Mutex<Status>,
     /// Notified whenever `status` changes.
     changed: Condvar,
-    /// The memtable has half the size at which the writer waits.
+    /// Whether the memtable had half the size at which the writer waits, or more, at the last
+    /// write.
     is_backlogged: AtomicBool,
     /// The flusher and the compactor of an engine without threads: a caller runs them while it
     /// waits.
@@ -78,26 +84,30 @@ struct Visible {
 
 #[derive(Default)]
 struct Status {
-    /// The number of changes, so that none is missed between looking for work and waiting for it.
+    /// The number of changes of this status, so that none is missed between looking for work and
+    /// waiting for it.
     changes: u64,
-    /// The number of batches to flush, even if the memtable is small.
+    /// The number of batches that must become durable, even if the memtable is small.
     flush_requested: u64,
     /// The number of batches that survive a crash.
     durable: u64,
-    /// The requests to each job to free all dead space, indexed by [`Job`].
+    /// The requests to each job to free all dead space, indexed by [`Job`]. For the flusher that
+    /// means a thorough round of the collector, and for the compactor a merge of all tables.
     requests: [Requests; 2],
     /// The failure that each job is retrying, indexed by [`Job`].
     troubles: [Option<Trouble>; 2],
-    /// That of the collector, for which nobody waits.
+    /// The failure that the collector is retrying. It is kept apart, because no writer waits for
+    /// the collector.
     collector_trouble: Option<Trouble>,
     /// What has ended the engine. It is never cleared.
     failure: Option<KvError>,
     /// Whether waiting for an operation ends at its first failure.
     is_closing: bool,
-    /// The damaged tables that were corrected or replaced.
+    /// The number of damaged tables that were corrected or replaced.
     mended_tables: u64,
 }
 
+/// Counts the requests that a defragmentation makes to one job.
 #[derive(Default)]
 struct Requests {
     made: u64,
@@ -151,7 +161,8 @@ impl EngineState {
         self.visible().snapshot.clone()
     }
 
-    /// Looks for a key in the memtables. The lock is released before a file is read.
+    /// Looks for a key in the memtables. If they lack it, `Err` has the tables to look into, so
+    /// that the lock is released before a file is read.
     pub fn look_up(&self, space: Space, key: &[u8]) -> Lookup<Arc<Tables>> {
         self.visible().snapshot.look_up(space, key).map_err(Arc::clone)
     }
@@ -169,13 +180,15 @@ impl EngineState {
         read(&self.visible().snapshot)
     }
 
-    /// Adds a batch to the memtable. Waits while the memtable has `memtable_max` bytes or more,
-    /// because flushes are slow or fail. Both sizes grow with [`Tables::memtable_factor`].
+    /// Adds a batch to the memtable, and wakes the flusher if that has `flushed_at` bytes. Waits
+    /// while the memtable has `memtable_max` bytes or more, because flushes are slow or fail. Both
+    /// sizes grow with [`Tables::memtable_factor`].
     pub fn write(&self, batch: Batch, flushed_at: u64, memtable_max: u64) -> Result<(), KvError> {
         let mut visible = self.visible_mut();
         visible.snapshot.memtable.apply(batch);
         visible.written += 1;
         let bytes = visible.snapshot.memtable.bytes();
+        // The bytes by which the memtable of a large store may exceed the usual size.
         let more = flushed_at * (visible.snapshot.tables.memtable_factor() - 1);
         let is_due = bytes >= flushed_at + more && visible.snapshot.flushing.is_none();
         // What follows locks `status`, which may not come second.
@@ -227,6 +240,7 @@ impl EngineState {
         self.request(Job::Compact).and(collected)
     }
 
+    /// Makes a job free all dead space, and waits for the result.
     fn request(&self, job: Job) -> Result<(), KvError> {
         let number = self.change(|status| {
             status.requests[job as usize].made += 1;
@@ -276,7 +290,7 @@ impl EngineState {
     }
 
     /// Waits for a change, or runs the jobs of an engine without threads. Returns how long that
-    /// took.
+    /// took, or the pauses that the jobs would have made.
     fn wait_briefly(&self, status: MutexGuard<'_, Status>) -> Duration {
         let began = Instant::now();
         if let Ok(mut manual_jobs) = self.manual_jobs.try_lock()
@@ -305,7 +319,7 @@ fn given_up(trouble: KvError) -> KvError {
 /// The flusher's methods.
 impl EngineState {
     /// Makes the memtable immutable and returns it, if it should be flushed: it has `flushed_at`
-    /// bytes, or a flush was requested.
+    /// bytes, or a flush was requested. After a failed flush, the same memtable is returned again.
     pub fn freeze(&self, flushed_at: u64) -> Option<Frozen> {
         let wanted = self.status().flush_requested;
         let is_due = |visible: &Visible| {
@@ -345,7 +359,7 @@ impl EngineState {
         self.retired.release();
     }
 
-    /// The owner may drop its log for the durable batches, so their number must never fall.
+    /// The engine's user may drop its log for the durable batches, so their number must never fall.
     fn advance_durable(&self, batches: u64) {
         self.change(|status| {
             let before = status.durable;
@@ -405,8 +419,8 @@ impl EngineState {
         let tables = Tables::of(generation);
         let old = {
             let visible = &mut self.visible_mut().snapshot.tables;
-            // The new tables may already contain a memtable that is being flushed. Then the flusher
-            // installs them.
+            // The new tables may already contain a memtable that is being flushed, which shows in a
+            // newer sequence number. Then the flusher installs them.
             let is_as_old = tables.newest() <= visible.newest();
             let replaces = is_as_old && tables.version() > visible.version();
             if replaces { Some(std::mem::replace(visible, tables)) } else { None }
@@ -488,7 +502,7 @@ impl EngineState {
 
 /// The methods of the background threads.
 impl EngineState {
-    /// The number of an unfinished request that this job free all dead space.
+    /// The number of the newest request to this job to free all dead space, if it is unfinished.
     pub fn requested(&self, job: Job) -> Option<u64> {
         let requests = &self.status().requests[job as usize];
         (requests.made > requests.finished).then_some(requests.made)
@@ -503,7 +517,8 @@ impl EngineState {
         });
     }
 
-    /// Calls [`Retired::release`].
+    /// Drops the replaced tables and memtables that have no reader any more. Returns whether others
+    /// are left.
     pub fn release_retired(&self) -> bool {
         self.retired.release()
     }

@@ -1,4 +1,8 @@
 //! The errors of the engine on disk: each names its file, and gives advice where there is any.
+//!
+//! A [`KvError::Damaged`] makes the engine examine its files and the store repair them, and a
+//! [`KvError::Failed`] does not. So these functions also decide which errors count as damage. Those
+//! that return a closure are meant for `map_err`.
 
 use std::{fmt::Display, io, path::Path};
 
@@ -8,10 +12,12 @@ pub use crate::wal::is_bad_sector;
 
 const ADVICE: &str = "check the disk";
 
+/// The error of an operation that has failed without any damage.
 pub fn failure(doing: impl Display, cause: impl Display) -> KvError {
     KvError::Failed { doing: doing.to_string(), cause: cause.to_string() }
 }
 
+/// The error for a damaged file, with exactly this `cause`. [`damaged`] adds the usual advice.
 pub fn damage(path: &Path, cause: impl Display) -> KvError {
     KvError::Damaged { what: path.display().to_string(), cause: cause.to_string() }
 }
@@ -26,13 +32,14 @@ pub fn damaged(path: &Path, evidence: impl Display) -> KvError {
     damage(path, format!("{evidence}; {ADVICE}"))
 }
 
-/// Whether the error of a read is the file's, and not that of the process. A sick file system gives
-/// nearly any error, so the others are listed.
+/// Whether the error of a read is the file's fault, and not that of the process. A failing file
+/// system gives nearly any error, so the process's own errors are listed instead.
 pub fn is_unreadable(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| ![libc::EMFILE, libc::ENFILE, libc::EINTR].contains(&code))
 }
 
-/// Whether a file that is cut, missing or unreadable explains an error of work that also writes.
+/// Whether an error of work that both reads and writes, such as a merge, may come from a file that
+/// is cut off, missing or unreadable.
 pub fn may_be_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{NotFound, PermissionDenied, UnexpectedEof};
     is_bad_sector(error) || matches!(error.kind(), UnexpectedEof | NotFound | PermissionDenied)
@@ -42,11 +49,13 @@ pub fn missing(path: &Path) -> KvError {
     damage(path, format!("it {MISSING}; put it back if you have it"))
 }
 
+/// The error for a file that does not belong in the engine's directory.
 pub fn foreign(path: &Path) -> KvError {
     let cause = "expected only the store's own files here, found this one; move it out of the data directory";
     failure(format!("checking {}", path.display()), cause)
 }
 
+/// Describes an error in reading `path`. It is damage unless it is the fault of the process.
 pub fn unreadable(path: &Path) -> impl Fn(io::Error) -> KvError {
     move |error| match error.kind() {
         io::ErrorKind::NotFound => missing(path),
@@ -109,6 +118,7 @@ pub fn database_error(doing: String, error: fjall::Error) -> KvError {
     }
 }
 
+/// Describes an error of lsm-tree in work that writes. Only I/O errors are not damage.
 pub fn tree_error(doing: String, error: lsm_tree::Error) -> KvError {
     match error {
         lsm_tree::Error::Io(error) => failure(doing, error),

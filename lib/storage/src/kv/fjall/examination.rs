@@ -1,12 +1,12 @@
 //! Finds out how far damage reaches, after a read, a merge or the scrubber has met some.
 //!
-//! All tables are read, because an excision needs sound older ones. A table that gives errors is
-//! read again with pauses, since most errors of a network disk pass within seconds. One with wrong
-//! bytes is corrected if that is possible (`blocks.rs`). Any other is *broken*, and is replaced
-//! (`excision.rs`).
+//! An *excision* writes a table again without its lost blocks (`excision.rs`). It must also read
+//! the older tables, so an examination reads all. A table that gives errors is read again with
+//! pauses, since most errors of a network disk pass within seconds. One with wrong bytes is
+//! corrected if that is possible (`blocks.rs`). Any other is *broken*, and is left to an excision.
 //!
-//! The first damaged value of a file has all values of that file checked, so that they are repaired
-//! together.
+//! When a value in a value file is found damaged, all values of that file are checked, so that they
+//! are repaired together.
 
 use std::{
     collections::BTreeSet,
@@ -31,7 +31,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The first pause before a table is read again. Each further one is twice as long.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The pause before an examination grows by this for each excision that has failed, up to a limit.
+/// The pause before an examination grows by this for each excision that has failed, for up to
+/// [`FAILURES_MAX`] of them.
 const PAUSE_PER_FAILURE: Duration = Duration::from_secs(1);
 const FAILURES_MAX: u32 = 10;
 
@@ -43,8 +44,9 @@ enum Condition {
     Broken,
 }
 
-/// What the engine has found. Begins the examinations that are due, on threads of their own unless
-/// the engine is `manual`. Such an engine makes no pauses.
+/// Begins the examinations that are due, and returns the damage that the engine has found. They run
+/// on threads of their own. A `manual` engine, which has no threads, runs them at once and without
+/// pauses.
 pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThreads, manual: bool) -> Findings {
     let generation = Arc::clone(state.tables().generation());
     // Returns whether the work has begun.
@@ -77,7 +79,7 @@ pub fn take_findings(state: &Arc<EngineState>, background: &mut BackgroundThread
     generation.found().take()
 }
 
-/// Looks for the tables that make reads fail.
+/// Looks for the tables that make reads fail, and notes the broken ones.
 fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, pauses: bool) {
     let pause = |time| {
         state.wait_for_changes(time, |_| generation.is_interrupted());
@@ -93,6 +95,7 @@ fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, 
     let mut next_pause = PAUSE_MIN;
     while !tables.is_empty() && !generation.is_interrupted() {
         let is_last = !pauses || began.elapsed() >= PATIENCE;
+        // Only the tables that are to be read again stay in the list.
         tables.retain(|reader| {
             if generation.is_interrupted() {
                 return false;
@@ -114,6 +117,7 @@ fn examine(state: &EngineState, generation: &Generation, suspicion: &Suspicion, 
     generation.found().end_examination();
 }
 
+/// Reads a whole table, and corrects it on disk if that is possible.
 fn check(state: &EngineState, reader: &TableReader) -> Condition {
     match BlockChecksums::of_file(&reader.table.path, reader.file_checksum()) {
         Ok(Some(checksums)) => {
@@ -121,7 +125,8 @@ fn check(state: &EngineState, reader: &TableReader) -> Condition {
             Condition::Sound
         }
         Err(error) if is_unreadable(&error) => Condition::Unreadable,
-        // The process has too many open files. The next read asks for another examination.
+        // The process has too many open files, which says nothing about the table. The next failed
+        // read asks for another examination.
         Err(error) if error.raw_os_error().is_some() => Condition::Sound,
         Ok(None) | Err(_) if mend(state, reader) => Condition::Sound,
         Ok(None) | Err(_) => Condition::Broken,

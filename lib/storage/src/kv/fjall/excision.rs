@@ -4,16 +4,17 @@
 //! lsm-tree cannot replace a table. So the engine makes a new generation of hard links to the files
 //! of the present one, in which each broken table is written again from its trusted blocks.
 //! `CURRENT` switches to it atomically, and old snapshots keep their files and their errors. If
-//! entries are left out, the old generation is kept (`originals.rs`).
+//! entries are left out, the old generation is kept as an *original* (`originals.rs`). A table is
+//! *broken* if an examination could neither read nor correct it (`examination.rs`).
 //!
 //! A lost block may have overwritten or removed entries of older tables, which would show again.
 //! Those that its table's filter does not rule out get a tombstone. Afterwards, an entry that is
-//! there is right, and only the absence of one in a lost span means nothing. The owner records
-//! these spans in the new generation before the switch.
+//! there is right, but a key that is absent within a lost span may have been lost. The store
+//! records these spans in the new generation before the switch.
 //!
 //! # Failures
-//! The preparation reads many files of a sick disk. If it fails, the old generation goes on, and is
-//! examined again. Only the last flush and the switch end the engine when they fail.
+//! The preparation reads many files of a failing disk. If it fails, the old generation goes on, and
+//! is examined again. Only the last flush and the switch end the engine when they fail.
 
 use std::{
     collections::BTreeSet,
@@ -61,8 +62,10 @@ pub(super) enum Keep {
 /// A broken table that was written again.
 struct Rewritten {
     broken: Arc<TableReader>,
+    /// The checksum of the new file.
     checksum: u128,
-    /// The keys of the tree that its lost blocks may have had.
+    /// The spans of keys that its lost blocks may have had. The keys begin with their space's
+    /// number.
     lost: Vec<Span>,
 }
 
@@ -91,7 +94,7 @@ impl FjallKv {
         let memtables = flushing.iter().chain([memtable]).map(Memtable::bytes);
         let bytes: u64 = broken.iter().map(|reader| reader.table.metadata.file_size).chain(memtables).sum();
         let room = old.check_room("replacing a damaged table", 2 * (bytes + self.options.layer_bytes));
-        // Only broken tables wait for room.
+        // Only for broken tables is a lack of room noted, so that they are excised later.
         let may_begin =
             if broken.is_empty() { room.is_ok() } else { old.found().allows_excision(room.is_ok()) };
         if !may_begin {
@@ -114,9 +117,11 @@ impl FjallKv {
         Ok(true)
     }
 
-    /// `None` if there is nothing to do any more. After a failure nothing is left of the attempt.
+    /// Makes the new generation. `None` if there is nothing to do any more. After a failure nothing
+    /// is left of the attempt.
     fn prepare(&mut self, old: &Arc<Generation>, keep: Keep) -> Result<Option<Prepared>, KvError> {
         let mut broken = broken_tables(old);
+        // An error may have passed since the examination.
         broken.retain(|reader| match verify(&reader.table) {
             Ok(checksums) => {
                 reader.trust(checksums);
@@ -131,7 +136,7 @@ impl FjallKv {
         let path = generation_path(&self.directory, self.newest);
         let prepared = self.prepare_in(&path, old, &broken, keep);
         if prepared.is_err() {
-            // The next opening tries again.
+            // If the removal fails, the next opening tries again.
             let _ = remove_generation(&path, GenerationProof::Retired);
         }
         prepared.map(Some)
@@ -145,7 +150,8 @@ impl FjallKv {
         keep: Keep,
     ) -> Result<Prepared, KvError> {
         let rewritten = copy_without(old, broken, path)?;
-        // Nothing has read the small files since the start.
+        // The small files, such as the catalog, may be damaged too: nothing has read them since the
+        // start.
         CheckedGeneration::of(path)?.repair(|| new_catalog(&self.directory, &self.options, &self.format))?;
         let generation = Generation::open(path.to_owned(), &self.options, &self.format)?;
         let expected = table_ids(old);
@@ -163,7 +169,8 @@ impl FjallKv {
             changes.push(write.space, write.key, write.value);
         }
 
-        // The store reads the originals as a chain, in which none may be left out.
+        // Once there is an original, every later excision keeps one too: the store reads them as a
+        // chain, in which none may be left out.
         let keeps_old = keep == Keep::Always
             || !lost.is_empty()
             || generation.lacks_value_files(visible.tables.files())
@@ -187,6 +194,8 @@ impl FjallKv {
         Ok(())
     }
 
+    /// Flushes the changes and the record of the loss to the new generation, and makes it the live
+    /// one.
     fn switch_to(
         &mut self,
         prepared: Prepared,
@@ -206,7 +215,8 @@ impl FjallKv {
 
         sync_directory(&self.directory)?;
         if keeps_old {
-            // From its mark on, an opening takes the new generation for the live one.
+            // The mark names the old generation as an original. Once it exists, an opening takes
+            // the new generation for the live one, so its files must stay even if `CURRENT` fails.
             generation.retire(false);
             mark(generation.path(), self.format.live())?;
         }
@@ -280,11 +290,12 @@ fn link_all(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::
         if source.is_dir() {
             link_all(&source, &target, is_left_out)?;
         } else if name == "lock" || is_mark(&name) || is_journal {
-            // The old generation still holds its lock, and the others are empty.
+            // The old generation still holds its lock, so that file cannot be shared. Marks and
+            // journals have no content.
             File::create_new(&target)?;
         } else if !is_left_out(&source) && link_or_copy(&source, &target).is_err() {
-            // The check of the copy misses a table and rebuilds a small file. A value file is
-            // linked later, from the original.
+            // The file is left out. If it is a table, the check of the copy fails. A small file is
+            // rebuilt by that check, and a value file is linked later, from the original.
             remove_file(&target, Proof::NeverFinished)?;
         }
     }
@@ -301,10 +312,12 @@ fn link_or_copy(source: &Path, target: &Path) -> io::Result<()> {
     target.sync_all()
 }
 
-/// Writes the trusted entries of a table to `path`, with the `ledger` if that may be lost.
+/// Writes the trusted entries of a table to `path`. `ledger` is the encoded list of value files
+/// (`value_set.rs`), which is added if its entry may have been in a lost block.
 fn rewrite(broken: &Arc<TableReader>, path: &Path, ledger: Option<&[u8]>) -> Result<Rewritten, KvError> {
     let table = &broken.table;
     let Entries { mut sound, lost } = remaining_entries(broken)?;
+    // The highest sequence number in the file itself, without the offset that the manifest adds.
     let newest = table.get_highest_seqno() - table.global_seqno();
     // Without the newest ledger, the new generation would drop value files.
     if let Some(ledger) = ledger
@@ -312,12 +325,14 @@ fn rewrite(broken: &Arc<TableReader>, path: &Path, ledger: Option<&[u8]>) -> Res
     {
         sound.push(InternalValue::from_components(LEDGER_KEY, ledger, newest, lsm_tree::ValueType::Value));
     }
+    // A table needs an entry. All its keys are lost, so a tombstone for one of them does no harm.
     if sound.is_empty() {
         sound.push(InternalValue::new_tombstone(broken.first_key(), newest));
     }
     Ok(Rewritten { broken: Arc::clone(broken), checksum: write_table(path, table.id(), sound)?, lost })
 }
 
+/// The entries of the trusted blocks of a table, and the spans of the others.
 fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
     let path = &broken.table.path;
     let keys =
@@ -339,12 +354,14 @@ fn remaining_entries(broken: &TableReader) -> Result<Entries, KvError> {
     Ok(entries)
 }
 
-/// Removes the entries of older tables that a lost block may have hidden.
+/// Adds a tombstone to `changes` for each entry of an older table that a lost block may have
+/// hidden.
 fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batch) -> Result<(), KvError> {
     let Rewritten { broken, lost, .. } = rewritten;
     let runs = generation.runs();
     let has_broken = |run: &Run| run.iter().any(|reader| reader.table.id() == broken.table.id());
     let place = runs.iter().position(has_broken).expect("it has its old place");
+    // The table as it was, with its filter and its damage.
     let original: [Run; 1] = [[Arc::clone(broken)].into()];
     let limits = generation.format().limits();
     let failed = |error| entry_error(generation.path(), error);
@@ -359,6 +376,7 @@ fn hide_older(generation: &Generation, rewritten: &Rewritten, changes: &mut Batc
             if is_in_newer_table {
                 continue;
             }
+            // The broken table is known to lack the key if its filter or a sound block says so.
             let is_ruled_out = matches!(look_up(&original, &key, limits), Ok(None));
             if !is_ruled_out {
                 changes.push(space, Bytes::copy_from_slice(&key[1..]), None);

@@ -1,5 +1,12 @@
 //! The damage that reads, merges and the scrubber have found in a generation, until the store has
 //! taken it over.
+//!
+//! A damaged table passes through three stages. A failed read raises a *suspicion*. An
+//! *examination* then reads the tables, and notes those that are *broken* (`examination.rs`). An
+//! *excision* writes these again without their lost blocks (`excision.rs`).
+//!
+//! A damaged value in a value file is noted with its key, for the store to repair. It also causes a
+//! *check* of the other values in that file.
 
 use std::{
     collections::BTreeSet,
@@ -22,9 +29,9 @@ pub struct Found(Mutex<State>);
 
 /// Why the tables are examined.
 pub struct Suspicion {
-    /// A table has failed near this key of the tree.
+    /// A table has failed near this key of the tree, which is empty if no key is known.
     pub near: Bytes,
-    /// The excisions that have failed in this generation.
+    /// The number of excisions that have failed in this generation.
     pub failed_excisions: u32,
 }
 
@@ -41,12 +48,13 @@ struct State {
     last: Option<KvError>,
     /// The entries with damaged values that the store has not taken over yet.
     values: BTreeSet<(Space, Bytes)>,
-    /// A table has failed since the last examination began, near this key of the tree.
+    /// Set if an examination is due. It has the key of the tree near which a table has failed, or
+    /// is empty if no key is known.
     suspicion: Option<Bytes>,
     is_examining: bool,
-    /// The tables that have damage which a corrected bit does not explain.
+    /// The numbers of the tables whose damage an examination could not correct.
     broken: BTreeSet<u64>,
-    /// Their excision was put off, because the disk had no room.
+    /// Whether their excision was put off, because the disk had no room.
     lacks_room: bool,
     failed_excisions: u32,
     /// The values that have failed before, and so are no reason to check their files again.
@@ -99,7 +107,8 @@ impl Found {
         error
     }
 
-    /// Begins the check of the value files in which values have failed, if one is due.
+    /// Begins the check of the value files in which values have failed, if one is due, and returns
+    /// their numbers.
     pub fn begin_checking_files(&self) -> Option<BTreeSet<u64>> {
         let mut state = self.state();
         // The check reads the pointers, which needs sound tables.
@@ -155,8 +164,8 @@ impl Found {
         state.last = Some(error);
     }
 
-    /// Begins an examination if one is due. Broken tables fail until they are excised, so that
-    /// comes first.
+    /// Begins an examination if one is due. None begins while broken tables wait for their
+    /// excision, because their reads keep failing until then.
     pub fn begin_examination(&self) -> Option<Suspicion> {
         let mut state = self.state();
         if state.is_examining || !state.broken.is_empty() {
@@ -171,6 +180,7 @@ impl Found {
         self.state().is_examining = false;
     }
 
+    /// Hands the damaged values over to the store, with the state of the blocks.
     pub fn take(&self) -> Findings {
         let mut state = self.state();
         Findings { values: std::mem::take(&mut state.values).into_iter().collect(), blocks: state.blocks() }

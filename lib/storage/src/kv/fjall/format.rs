@@ -1,4 +1,8 @@
 //! The format of an engine, which all its generations share, and the file `CURRENT` that names it.
+//!
+//! In format 3 all values are in the tables. Format 4 allows *pointers* to large values in value
+//! files (`separation.rs`). [`Format`] also holds the two settings that arrive after the opening:
+//! the layout and the limits.
 
 use std::{
     path::{Path, PathBuf},
@@ -41,7 +45,8 @@ impl Format {
         self.separates_values.load(Ordering::Acquire)
     }
 
-    /// The owner's layout. Without one, flushes leave values whole.
+    /// The store's function that says where a value may be divided. Without one, flushes leave
+    /// values whole.
     pub fn layout(&self) -> Option<Layout> {
         self.layout.get().copied()
     }
@@ -71,13 +76,15 @@ impl Format {
         point_to(&self.directory, number, self.separates_values())
     }
 
-    /// Makes `CURRENT` say whether the live generation has originals now.
+    /// Makes `CURRENT` say whether the live generation has originals (`originals.rs`), if that has
+    /// changed.
     pub fn update(&self) -> Result<(), KvError> {
         let live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
         update_current(&self.directory, *live, self.separates_values())
     }
 
-    /// Changes to format 4. Older programs refuse the directory before it has its first pointer.
+    /// Changes to format 4. `CURRENT` is written first, so that older programs refuse the directory
+    /// before it has its first pointer.
     pub fn begin_separating(&self) -> Result<(), KvError> {
         let live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
         point_to(&self.directory, *live, true)?;

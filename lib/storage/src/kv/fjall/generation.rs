@@ -2,14 +2,14 @@
 //! merge.
 //!
 //! # What is used of fjall
-//! It creates the directory, locks it and reads it back. Its journal, memtables and threads are not
-//! used: our own memtable is written as an SSTable ([`Generation::flush`]), and compactions run
+//! fjall creates the directory, locks it and reads it back. Its journal, memtables and threads are
+//! not used: our own memtable is written as an SSTable ([`Generation::flush`]), and compactions run
 //! when they are requested, so that their errors are known.
 //!
 //! # After a failure
 //! A flush writes new files from memory, and a compaction from tables that are not changed. So both
 //! can be tried again after any error, and no data depends on a file that could not be synced. The
-//! remains of a failed attempt are removed before the next one.
+//! *leftovers* of a failed attempt are removed before the next one.
 //!
 //! # Dead data
 //! Overwritten and removed entries take space until a compaction reaches them, and a tombstone of
@@ -20,6 +20,12 @@
 //! writes less than it frees. It needs room for a copy of the live data, so on a disk that will
 //! soon lack that room it begins earlier. The size of the live data is written with each flush,
 //! behind all spaces. A directory without it is compacted once.
+//!
+//! # Terms
+//! The tables form a *tree* of the crate lsm-tree, on which fjall is built. Each flush or
+//! compaction makes a new *version* of it: a *manifest* lists the version's tables, and the tree's
+//! *pointer* is the file that names the newest manifest. A *run* is a sequence of tables that are
+//! sorted and do not overlap. An *original* is a generation that is preserved after damage.
 
 use std::{
     collections::BTreeSet,
@@ -56,12 +62,13 @@ use super::{
 };
 use crate::arena::Arena;
 
-/// With more runs in the first level no memtable is flushed, so that compactions can catch up.
+/// With this many runs in the first level no memtable is flushed, so that compactions can catch up.
 const RUNS_MAX: usize = 24;
 /// That limit while all tables are merged, which takes longer. The tree's format counts runs in a
 /// byte.
 const RUNS_MAX_WHILE_MERGING_ALL: usize = 128;
-/// Before the disk gets too full for it, all tables are merged for this fraction of dead data.
+/// On a disk that is about to get too full for it, all tables are merged as soon as the dead data
+/// exceeds the live data divided by this.
 const DEAD_FRACTION_MIN: u64 = 4;
 /// The free space that a merge of all tables leaves at least, unless the store is smaller.
 const RESERVE_BYTES: u64 = 256 << 20;
@@ -77,12 +84,12 @@ pub const LEDGER_KEY: [u8; 1] = [Space::COUNT as u8 + 1];
 /// Stands for a missing size of the live data.
 const UNKNOWN: u64 = u64::MAX;
 
-/// One fjall database. If it is retired, its files are removed with its last user.
+/// One fjall database. If it is *retired*, its files are removed when it is dropped.
 pub struct Generation {
     /// `None` in an original (`originals.rs`), which is only read.
     open: Option<Opened>,
     path: PathBuf,
-    /// Whether `CURRENT` names another generation.
+    /// Whether its files are removed when it is dropped. It is neither live nor an original then.
     retired: AtomicBool,
     control: Arc<WriteControl>,
     /// Flushes and compactions hold this lock shared while they write; the removal of leftovers
@@ -235,7 +242,8 @@ impl Generation {
         runs_of(self.tree(), &self.open_tables)
     }
 
-    /// Whether one of these value files is not in its directory, and cannot be linked there.
+    /// Whether one of these value files is not in its directory, and cannot be linked there from an
+    /// original. It makes the links that are possible.
     pub fn lacks_value_files(&self, files: &Files) -> bool {
         files.keys().any(|number| !self.values.folder.has_or_links(*number))
     }
@@ -250,7 +258,7 @@ impl Generation {
         self.found.note_table(prefixed(space, key), entry_error(&self.path, error))
     }
 
-    /// Sets whether its files are removed with its last user.
+    /// Sets whether its files are removed when it is dropped.
     pub fn retire(&self, retired: bool) {
         self.retired.store(retired, Ordering::Relaxed);
     }
@@ -271,7 +279,8 @@ impl Generation {
         self.tree().get_highest_persisted_seqno()
     }
 
-    /// Whether `newest` is still the newest entry, also after a crash.
+    /// Whether `newest` is the sequence number of the newest entry, and would be after a crash too.
+    /// While there are leftovers, a crash might bring back the table of a failed flush.
     pub fn is_settled_at(&self, newest: Option<SeqNo>) -> bool {
         !self.has_leftovers.load(Ordering::Relaxed) && self.newest() == newest
     }
@@ -296,9 +305,10 @@ impl Generation {
     /// Writes the sorted changes of a memtable as an SSTable, durably and atomically, with the
     /// `ledger` of value files. They add `growth` bytes of live data.
     ///
-    /// Content that is written in key order sets `is_last` and has a ledger for the last flush only.
-    /// The keys of the size and of the ledger are behind all others, and tables that do not overlap
-    /// need no compaction.
+    /// `is_last` says whether the size of the live data is written too. It is false only while a
+    /// staged generation is filled in key order, whose last flush alone has the size and a ledger.
+    /// Their keys are behind all others, so they would make all tables overlap, and tables that do
+    /// not overlap need no compaction.
     pub fn flush(
         &self,
         writes: Vec<Write>,
@@ -354,11 +364,13 @@ impl Generation {
     /// Runs the next compaction that the levels need, if there is one.
     pub fn compact(&self) -> Result<(), KvError> {
         let Some(strategy) = self.verify_next_merge()? else { return Ok(()) };
-        // Old versions of a key are not needed: readers hold on to their tables.
+        // `SeqNo::MAX` lets the merge drop all old versions of a key: readers hold on to their
+        // tables.
         self.write("merging tables", |tree| tree.compact(Arc::new(strategy), SeqNo::MAX))
     }
 
-    /// The strategy for the next compaction, if one is due. Its input is verified.
+    /// The strategy for the next compaction, if one is due, after the tables that it will choose
+    /// have been verified.
     fn verify_next_merge(&self) -> Result<Option<Leveled>, KvError> {
         let mut verified = BTreeSet::new();
         // A flush meanwhile may change the choice.
@@ -378,8 +390,8 @@ impl Generation {
         }
     }
 
-    /// Reads the tables of a merge that are not `verified` yet, and returns their number. lsm-tree
-    /// would take a block in the wrong place for sound, and give it new checksums.
+    /// Reads the tables of a merge that are not `verified` yet, and returns their number.
+    /// lsm-tree's merge would accept a misplaced block, and give its entries new checksums.
     fn verify_input<'t>(
         &self,
         tables: impl Iterator<Item = &'t Table>,
@@ -402,12 +414,13 @@ impl Generation {
     pub fn compact_fully(&self) -> Result<(), KvError> {
         let tree = self.tree();
         let last = tree.current_version().level_count() - 1;
+        // The number of tables above the last level.
         let upper = (0..last).filter_map(|level| tree.level_table_count(level)).sum::<usize>();
         let before = self.live_bytes();
         if upper > 0 || tree.tombstone_count() > 0 {
             self.check_room("merging all tables", before.unwrap_or(UNKNOWN).min(tree.disk_space()))?;
             self.is_merging_all.store(true, Ordering::Relaxed);
-            // Each flush meanwhile verifies its own table.
+            // A table that is flushed meanwhile is verified by its flush.
             let verified = self.verify_input(tree.current_version().iter_tables(), &mut BTreeSet::new());
             let merged = verified.and_then(|_| {
                 self.write("merging all tables", |tree| tree.major_compact(self.table_bytes, SeqNo::MAX))
@@ -444,6 +457,7 @@ impl Generation {
     /// there is space for it.
     pub fn is_full_merge_worthwhile(&self, growth: i64) -> bool {
         let bytes = self.tree().disk_space();
+        // `needed` is the free space that the result of the merge takes.
         let (live, needed) = match self.live_bytes() {
             Some(live) => {
                 let live = live.saturating_add_signed(growth);
@@ -537,8 +551,8 @@ impl Generation {
         let folder = self.tree().tree_config().path.as_path();
         let alone = match self.writing.try_write() {
             Ok(alone) => alone,
-            // The files of the other writer look like leftovers, so the removal has to wait. A
-            // wrong pointer cannot wait.
+            // The files of the other writer look like leftovers, so the removal has to wait. But a
+            // wrong pointer must be put right at once, so then this waits for the lock.
             Err(_) if is_pointer_at(folder, self.version()) => return Ok(()),
             Err(_) => self.writing.write().unwrap_or_else(PoisonError::into_inner),
         };
@@ -559,6 +573,7 @@ impl Generation {
             }
         }
 
+        // The manifest that the failed attempt may have written.
         remove_file(&folder.join(format!("v{}", version.id() + 1)), Proof::NeverFinished)?;
         self.has_leftovers.store(false, Ordering::Relaxed);
         drop(readers);
@@ -581,6 +596,7 @@ impl Drop for Generation {
 fn should_merge_all(live: u64, dead: u64, needed: u64, free: u64) -> bool {
     // The log and the flushes need room meanwhile.
     let room = needed.saturating_add((needed / 4).max(RESERVE_BYTES).min(needed));
+    // Less than one and a half times the room is free, so the merge may soon be impossible.
     let is_last_chance = dead > live / DEAD_FRACTION_MIN && free / 3 < room / 2;
     free > room && (dead > live || is_last_chance)
 }
@@ -599,8 +615,8 @@ fn read_ledger(path: &Path, runs: &[Run], format: &Format) -> Result<Option<Byte
     Ok(found.filter(|entry| !entry.is_tombstone()).map(|entry| entry.value.into()))
 }
 
-/// The size of the live data, if the newest flush has written this entry. Another program may have
-/// written after that.
+/// The size of the live data, if the newest flush has written this entry. Otherwise it is outdated:
+/// a program that does not keep the size has flushed since.
 fn live_bytes_of(tree: &AnyTree, entry: InternalValue) -> Option<u64> {
     if Some(entry.key.seqno) != tree.get_highest_persisted_seqno() {
         return None;

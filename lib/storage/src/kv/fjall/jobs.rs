@@ -34,7 +34,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How often a job without work checks whether retired tables have lost their last reader.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The action after a step.
+/// What a job does after a step.
 enum Next {
     /// Run another step.
     Continue,
@@ -54,14 +54,15 @@ struct BackgroundJob {
     pause: Duration,
     /// The number of batches at the last check for dead data.
     checked_at: u64,
-    /// Nothing has changed for [`CHECK_INTERVAL`]. Until then each flush checks for dead data.
+    /// Whether the job's last wait has lasted for [`CHECK_INTERVAL`] without a change. Only then is
+    /// a small memtable checked for dead data: in a busy engine, the flushes find it.
     is_idle: bool,
     collector: Collector,
-    /// The request that the collector's round is for.
+    /// The number of the defragmentation's request that the collector's round serves, if any.
     request: Option<u64>,
-    /// When the last round failed.
+    /// When the collector's last round failed; `None` if it has succeeded.
     failed_at: Option<Instant>,
-    /// The pause after that. An engine without threads has none.
+    /// The pause between a failed round and the next. An engine without threads has none.
     round_pause: Duration,
 }
 
@@ -91,6 +92,7 @@ impl BackgroundJob {
         }
     }
 
+    /// The job as a function that makes one step, for an engine without threads.
     fn into_manual(mut self) -> ManualJob {
         self.is_idle = true;
         Box::new(move |state| match self.step(state) {
@@ -131,9 +133,11 @@ impl BackgroundJob {
         self.is_idle = state.wait_for_changes(left, is_over);
     }
 
+    /// A step of the flusher. It also removes the preserved generations that are no longer needed
+    /// (`originals.rs`), and runs the collector.
     fn flush(&mut self, state: &EngineState) -> Next {
         if let Ok(durable) = state.durable() {
-            // The next step tries again.
+            // After a failure, the next step tries again.
             let _ = state.originals().remove_released(&state.tables(), durable);
         }
         if self.generation.has_compaction_backlog() {
@@ -159,8 +163,10 @@ impl BackgroundJob {
         let requested = state.requested(Job::Flush);
         let may_begin =
             self.collector.is_idle() && self.failed_at.is_none_or(|at| at.elapsed() >= self.round_pause);
-        // A failed round may have used up its own cause.
+        // A failed round is always repeated, because it may have cleared the state that made it
+        // due.
         let is_due = || self.failed_at.is_some() || self.collector.is_due(&state.tables(), 0);
+        // A new request begins a thorough round at once, in place of any other.
         if requested != self.request || (may_begin && is_due()) {
             self.request = requested;
             self.collector.begin(state.tables(), requested.is_some());
@@ -168,7 +174,8 @@ impl BackgroundJob {
 
         if self.collector.is_idle() {
             self.collector.review(state, Instant::now());
-            // Snapshots have kept these files beyond their round. The next round reports a failure.
+            // Snapshots may have kept some files beyond the round that freed them. A failure to
+            // remove them is left for the next round to report.
             let removed = self.generation.values().remove_obsolete(REMOVED_FILES_MAX);
             return removed.is_ok_and(|files| files > 0);
         }
@@ -207,6 +214,8 @@ impl BackgroundJob {
         Next::Continue
     }
 
+    /// A step of the compactor: one merge, which is of all tables if that is requested or
+    /// worthwhile.
     fn compact(&mut self, state: &EngineState) -> Next {
         state.install_compacted(&self.generation);
         let before = self.generation.version();
@@ -217,7 +226,7 @@ impl BackgroundJob {
 
         let is_unchanged = self.generation.version() == before;
         if !is_unchanged {
-            // The flusher may be waiting for this.
+            // The flusher may be waiting for the backlog of merges to shrink.
             state.notify();
         }
         if let Some(requested) = requested {
@@ -234,6 +243,7 @@ impl BackgroundJob {
         }
     }
 
+    /// Reports the result of a step, and doubles the pause after a failure.
     fn finish_step(&mut self, state: &EngineState, result: &Result<(), KvError>) -> Next {
         state.record_result(self.job, result);
         if result.is_ok() {

@@ -1,9 +1,9 @@
 //! Chooses the sizes of the levels, and the time to merge the first one.
 //!
-//! A merge of the first level rewrites nearly all of the second. That pays if both are of a similar
-//! size. But with large values apart, a full memtable can become a table of a hundredth of its
-//! size. While flushes are that small, the second level therefore shrinks to one table, and the
-//! other levels follow below it in their usual sizes.
+//! The first level takes the tables that flushes write. A merge of it rewrites nearly all of the
+//! second. That pays if both are of a similar size. But if large values go to value files, a full
+//! memtable can become a table of a hundredth of its size. While flushes are that small, the second
+//! level therefore shrinks to one table, and the other levels follow below it in their usual sizes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,7 +22,8 @@ const LEVEL_RATIO: f32 = 10.0;
 /// The policy for the levels of a tree.
 pub struct Levels {
     table_bytes: u64,
-    /// Whether the first level was smaller than one table when it was last due.
+    /// Whether the first level was smaller than one table of the usual size when its merge was last
+    /// due.
     has_small_flushes: AtomicBool,
 }
 
@@ -52,11 +53,13 @@ impl Levels {
             return Some(self.usual());
         }
 
-        // lsm-tree has one number for the tables of the second level and for those that make the
-        // first one due. So it is asked only when the first level is due, or empty.
+        // lsm-tree's threshold is both the size of the second level in tables, and the number of
+        // tables that makes the first level due. With a threshold of 1 it would merge after each
+        // flush. So it is asked only when the first level is due, or empty.
         if !is_due && tables > 0 {
             return None;
         }
+        // The first ratio makes the third level as large as the second one usually is.
         let ratios = vec![f32::from(TABLES_MERGED), LEVEL_RATIO];
         Some(self.usual().with_l0_threshold(1).with_level_ratio_policy(ratios))
     }

@@ -9,9 +9,10 @@ pub struct Limits {
     /// The bytes of the tables' filters and indexes that stay in memory, as `table_reader.rs`
     /// counts them.
     pub pinned_bytes: u64,
-    /// The value files that stay open, from 1 to [`VALUE_FILES_MAX`].
+    /// The number of value files that stay open, from 1 to [`VALUE_FILES_MAX`].
     pub value_files: usize,
-    /// The pinned tables that stay open, beside those that lsm-tree keeps open.
+    /// The number of tables whose files stay open with their pinned filters and indexes, beside
+    /// those that lsm-tree keeps open.
     pub table_files: usize,
 }
 

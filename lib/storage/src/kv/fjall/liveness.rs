@@ -1,4 +1,9 @@
 //! Finds out how much of each value file is in use, and chooses the files to empty.
+//!
+//! A value file holds the *tails* of large values, and the tables have *pointers* to them
+//! (`value_pointer.rs`). A tail is *live* if an entry points to it, or if it is the *base* with
+//! which a live one was compressed. The collector (`collector.rs`) runs the scan, and empties the
+//! chosen files, its *victims*.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,7 +16,7 @@ use super::{
     value_pointer::{Extent, Stored},
 };
 
-/// With this many small files, they are merged.
+/// Once there are this many small files, their tails are moved together.
 pub const SMALL_FILES_MAX: usize = 128;
 /// A file is small below this fraction of a memtable.
 const SMALL_FRACTION: u64 = 16;
@@ -21,7 +26,7 @@ const SMALL_FRACTION: u64 = 16;
 pub struct Cursor {
     /// The number of spaces that are done.
     spaces: usize,
-    /// The first key of the next space that is not visited.
+    /// The key at which the visit continues in the first space that is not done.
     next: Bytes,
 }
 
@@ -52,13 +57,14 @@ impl Cursor {
 pub struct LivenessScan {
     tables: Arc<Tables>,
     cursor: Cursor,
+    /// The live tails that were found so far, by the number of their file.
     marks: FxHashMap<u64, Marks>,
 }
 
 /// The tails of a file that have a pointer, or are the base of one that has.
 #[derive(Default)]
 struct Marks {
-    /// A bit for each ordinal, so that a shared tail counts once.
+    /// A bit for each tail, in the order of the file, so that a shared tail counts once.
     seen: Vec<u64>,
     live_bytes: u64,
     uncompressed_bytes: u64,
@@ -142,7 +148,8 @@ pub fn is_small(bytes: u64, layer_bytes: u64) -> bool {
 /// are all files with dead tails.
 ///
 /// Otherwise only files that are at least half dead are chosen, so that a move writes less than it
-/// frees. Waiting makes them emptier, so dead tails may take half as much space as live ones.
+/// frees. Waiting makes them emptier, so none is chosen while dead tails take less than half as
+/// much space as live ones, plus two memtables. Small files are chosen too if there are many.
 pub fn choose_victims(
     files: &[Usage],
     is_thorough: bool,

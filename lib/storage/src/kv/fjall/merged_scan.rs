@@ -1,4 +1,8 @@
 //! Reads the newest entries of a span from all runs, in either direction, through the cache.
+//!
+//! A *run* is a sequence of tables that are sorted and do not overlap. Each run has a cursor, and
+//! of several cursors at one key, that of the newest run counts. The keys begin with the number of
+//! their space.
 
 use std::{borrow::Cow, ops::Range};
 
@@ -19,8 +23,8 @@ pub struct MergedScan {
     direction: Direction,
     /// From the newest run to the oldest.
     cursors: Vec<Cursor>,
-    /// The cursors that have entries left, by their keys, and then by their age. `None` before the
-    /// first entry is read.
+    /// The indexes of the cursors that have entries left, in the order of their keys, and for equal
+    /// keys the newest run first. `None` before the first entry is read.
     order: Option<Vec<usize>>,
     /// The last key that was returned, or found deleted.
     last: Option<Bytes>,
@@ -29,15 +33,16 @@ pub struct MergedScan {
 /// A position in a run.
 struct Cursor {
     run: Run,
-    /// The tables that are not begun.
+    /// The indexes in `run` of the tables that are not begun.
     later: Range<usize>,
-    /// The next block to read.
+    /// The next block to read; `None` if it is in a table that is not begun.
     next: Option<Place>,
     block: Slice,
     /// The entries of the block that are within the span, and not taken yet.
     items: std::vec::IntoIter<DataBlockParsedItem>,
+    /// The key of the present entry.
     key: Bytes,
-    /// The place in the block; `None` for a tombstone.
+    /// The place of its value in the block; `None` for a tombstone.
     value: Option<Range<usize>>,
 }
 
@@ -45,7 +50,7 @@ struct Cursor {
 struct Place {
     table: usize,
     key: Bytes,
-    /// The table's top index, from its second block on.
+    /// The table's top index, kept from the read of the block before; `None` for the first block.
     index: Option<IndexBlock>,
 }
 
@@ -67,6 +72,7 @@ impl MergedScan {
         let order = order.get_or_insert_default();
         while let Some(&first) = order.first() {
             let cursor = &mut cursors[first];
+            // A cursor at the last key has been returned already, or has an older entry.
             if last.as_ref() != Some(&cursor.key) {
                 *last = Some(cursor.key.clone());
                 if let Some(place) = cursor.value.clone() {
@@ -78,7 +84,8 @@ impl MergedScan {
                 continue;
             }
 
-            // One run has most entries, so it usually stays in front.
+            // The cursor is moved to its new rank. One run has most entries, so it usually stays in
+            // front.
             let is_ahead = |other: &&usize| compare(cursors, *direction, **other, first).is_lt();
             let passed = order[1..].iter().take_while(is_ahead).count();
             order[..=passed].rotate_left(1);
@@ -133,6 +140,7 @@ impl Cursor {
         Ok(true)
     }
 
+    /// Goes to the next entry of the block. Returns whether there is one.
     fn take_item(&mut self, direction: Direction) -> bool {
         let item = match direction {
             Direction::Forward => self.items.next(),
@@ -145,7 +153,7 @@ impl Cursor {
             }
             None => self.block.slice(item.key.0..item.key.1).into(),
         };
-        // Of several versions of a key, the first is the newest.
+        // Of several versions of a key, the first is the newest. So a backward scan skips to it.
         let is_same = |other: &DataBlockParsedItem| other.compare_key(&self.key, &self.block).is_eq();
         while direction == Direction::Backward && self.items.as_slice().last().is_some_and(is_same) {
             item = self.items.next_back().expect("it was just seen");
@@ -168,6 +176,8 @@ impl Cursor {
         }
     }
 
+    /// Reads the entries within `keys` of the block at `place`, and sets `next` if the table has a
+    /// further block for the scan.
     fn read_block(&mut self, place: Place, keys: &Range<Bytes>, direction: Direction) -> Result<()> {
         let table: &TableReader = &self.run[place.table];
         let index = match place.index {
@@ -176,7 +186,8 @@ impl Cursor {
         };
         let Some(located) = table.locate(&index, &place.key)? else { return Ok(()) };
 
-        // The block may begin with older versions of the last key of the block before it.
+        // The block may begin with older versions of the last key of the block before it. `start`
+        // is set behind these.
         let mut start = keys.start.clone();
         match direction {
             Direction::Forward => {

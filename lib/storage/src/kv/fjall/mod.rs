@@ -177,8 +177,8 @@ const MEMTABLES_MAX: u64 = 6;
 pub struct FjallOptions {
     /// The size of the cache of blocks in bytes.
     pub cache_bytes: u64,
-    /// The size in bytes at which the memtable is flushed. A store of 32 times this size may wait
-    /// for five times as much.
+    /// The size in bytes at which the memtable is flushed. In a store of 32 times this size or
+    /// more, the memtable may grow five times as large first.
     pub layer_bytes: u64,
 }
 
@@ -200,6 +200,7 @@ pub struct FjallKv {
     newest: u64,
     /// Whether it has no threads, so that callers run its jobs.
     manual: bool,
+    /// The entry that was last read without its tail (`reads.rs`).
     last_head: Mutex<Option<LastHead>>,
 }
 
@@ -239,10 +240,11 @@ impl FjallViews {
         if format.separates_values() {
             return Ok(());
         }
-        // Values of another owner might look like pointers.
+        // Without a `Store`'s layout, existing values might begin like pointers.
         if format.layout().is_none() && self.size_bytes() > 0 {
             return Err(failure("separating values", "expected an engine that is empty or has a store"));
         }
+        // This returns the engine's failure, if it has one.
         self.state.durable()?;
         generation.check_room("converting the values", collector::room_to_convert(&tables))?;
         format.begin_separating()?;
@@ -255,7 +257,7 @@ impl FjallViews {
         self.state.tables().generation().format().separates_values()
     }
 
-    /// Whether it has format 4, and values of the format before may still have to be moved.
+    /// Whether it has format 4, and large values from format 3 may still have to be moved.
     pub fn is_converting(&self) -> bool {
         self.separates_values() && !self.state.tables().is_converted()
     }
@@ -449,6 +451,7 @@ impl Kv for FjallKv {
 
 /// New content that is being written.
 pub struct FjallStaging {
+    /// What was written so far. Its memtable takes the batches, and the caller flushes it.
     view: FjallSnapshot,
     generation: Arc<Generation>,
     number: u64,

@@ -1,7 +1,11 @@
 //! Opens an engine in two steps: all checks first, and then all changes.
 //!
-//! `CURRENT` has no checksum, and may have been put back from another time. So the tree has the
-//! last word on the format, and no generation with content is discarded as an unfinished first one.
+//! `CURRENT` has no checksum, and may have been put back from another time. So a tree with a ledger
+//! of value files has format 4, whatever `CURRENT` says. And a generation with content is not
+//! discarded even if `CURRENT` says that the first one was being created.
+//!
+//! An *original* is an earlier generation that the live one keeps after damage. The live one names
+//! it by an empty file, its *mark* (`original_marks.rs`).
 
 use std::{
     collections::BTreeSet,
@@ -35,7 +39,7 @@ const FIRST_GENERATION: u64 = 1;
 /// The directory of an engine that has passed its checks, and is not changed yet.
 ///
 /// Unlike [`FjallKv::open`], this accepts damage to files whose content follows from the others.
-/// That needs an owner which keeps other processes out by a lock of its own, and which checks with
+/// That needs a caller which keeps other processes out by a lock of its own, and which checks with
 /// [`CheckedStore::get`] that the content is as new as it must be.
 pub struct CheckedStore {
     directory: PathBuf,
@@ -43,11 +47,12 @@ pub struct CheckedStore {
     live: Option<Live>,
 }
 
+/// The generation that will be opened.
 struct Live {
     number: u64,
     separates_values: bool,
     generation: CheckedGeneration,
-    /// What is wrong with `CURRENT`.
+    /// What is wrong with `CURRENT`, if anything. The opening then writes it again.
     misnamed: Option<KvError>,
 }
 
@@ -63,6 +68,7 @@ impl CheckedStore {
             (Current::Generation { number, separates_values }, ..) if numbers.contains(&number) => {
                 Some(Live::named(directory, &numbers, number, separates_values)?)
             }
+            // The directory is new, or its first start was cut off before it had any content.
             (Current::Missing, None, _) | (Current::Creating, _, None) => None,
             (found, first, _) => {
                 let error = misnaming(directory, found, first.copied());
@@ -152,6 +158,7 @@ impl Live {
         Ok(Live { misnamed: Some(error), ..Live::check(directory, successor, separates_values)? })
     }
 
+    /// Checks a generation. `is_named_separating` says whether `CURRENT` has named format 4.
     fn check(directory: &Path, number: u64, is_named_separating: bool) -> Result<Self, KvError> {
         let generation = CheckedGeneration::of(&generation_path(directory, number))?;
         let separates_values = is_named_separating || generation.get(&LEDGER_KEY)?.is_some();
@@ -160,7 +167,8 @@ impl Live {
         Ok(Self { number, separates_values, generation, misnamed })
     }
 
-    /// Finds the live generation without `CURRENT`, whose `error` stands if there is none.
+    /// Finds the live generation when `CURRENT` is of no use: the newest one that is sound,
+    /// complete and no original. `error` describes `CURRENT`, and is returned if there is none.
     fn newest_complete(directory: &Path, numbers: &[u64], error: KvError) -> Result<Self, KvError> {
         for &number in numbers.iter().rev() {
             if successor_of(directory, numbers, number).is_some() {
@@ -171,7 +179,8 @@ impl Live {
                 Err(KvError::Damaged { .. }) => continue,
                 Err(error) => return Err(error),
             };
-            // Only the last flush of a transfer writes this key.
+            // A later generation may be an interrupted transfer of a snapshot. Only the last flush
+            // of a transfer writes this key.
             let is_complete = number == FIRST_GENERATION || live.generation.get(&LIVE_BYTES_KEY)?.is_some();
             if is_complete {
                 return Ok(Self { misnamed: Some(error), ..live });
@@ -231,8 +240,9 @@ fn successor_of(directory: &Path, numbers: &[u64], original: u64) -> Option<u64>
     numbers.iter().copied().find(is_successor)
 }
 
-/// Creates an empty generation, and returns the directory of its catalog. Like any generation that
-/// `CURRENT` does not name, an opening removes it.
+/// Creates an empty generation, and returns the directory of its catalog, which is to replace a
+/// damaged one (`recovery_check.rs`). An opening removes that generation, like any other that is
+/// not needed.
 pub fn new_catalog(
     directory: &Path,
     options: &FjallOptions,

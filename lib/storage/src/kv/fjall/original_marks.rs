@@ -1,7 +1,8 @@
-//! The empty files by which a generation names its originals (`originals.rs`).
+//! The *marks*: empty files by which a generation names its originals, the earlier generations that
+//! it keeps after damage (`originals.rs`).
 //!
 //! `generation-7/original-5` keeps `generation-5` from being removed. A mark has no content that
-//! could be damaged, and begins to count in the same step as its generation.
+//! could be damaged, and it takes effect together with the generation that contains it.
 
 use std::{
     collections::BTreeSet,

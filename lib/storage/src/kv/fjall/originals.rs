@@ -9,10 +9,10 @@
 //!
 //! # How it works
 //! The generation from before the excision stays where it is, with all changes up to then. It is
-//! kept whole, because the lost entries need their value files, and the older entries that they
-//! may have hidden. The store reads it like a peer that has stopped (`mvcc/repair_originals.rs`),
-//! and releases it when its gaps are closed. Earlier versions would remove it, so until then
-//! `CURRENT` names a format that they refuse.
+//! kept whole, because the lost entries need their value files, and the older entries that they may
+//! have hidden. The store reads it like a peer that has stopped (`mvcc/repair_originals.rs`), and
+//! releases it when its gaps, the ranges with lost entries, are closed. Earlier versions would
+//! remove it, so until then `CURRENT` names a format that they refuse.
 //!
 //! # Cost
 //! At first both generations share all sound files. But what the live one merges away stays in the
@@ -40,20 +40,21 @@ pub struct Originals(Mutex<State>);
 struct State {
     /// From the newest to the oldest.
     kept: Vec<Original>,
-    /// They are removed once so many batches are durable.
+    /// Set once the store has released them. They are removed when so many batches are durable.
     released_at: Option<u64>,
 }
 
 struct Original {
     number: u64,
-    /// Snapshots from the time when it was live may still read it.
+    /// The generation as it was open while it was live. Snapshots from that time may still read it.
     former: Weak<Generation>,
-    /// Its content, once all its tables have had their lists of checksums.
+    /// Its content, which is cached once it was opened with a list of checksums for each table.
     opened: Option<FjallSnapshot>,
 }
 
 impl Originals {
-    /// Takes the originals that a generation names, which becomes the live one after `former`.
+    /// Takes over the originals that the new `live` generation names, and removes all others.
+    /// `former` is the generation that it replaces in an excision.
     pub fn adopt(&self, live: &Generation, former: Option<&Arc<Generation>>) -> Result<(), KvError> {
         let numbers = marked(live.path())?;
         let mut state = self.state();
@@ -66,7 +67,8 @@ impl Originals {
         }
 
         drop(state);
-        // A snapshot from another member has taken the place of all that these could supply.
+        // The new generation does not name these. It is a snapshot from another member, which has
+        // taken the place of all that they could supply.
         for original in before {
             original.remove(live, GenerationProof::Retired);
         }
@@ -77,7 +79,7 @@ impl Originals {
         self.state().kept.len()
     }
 
-    /// The content of an original, if all its tables can be opened now.
+    /// The content of an original, if all its tables can be opened now. The newest has the `age` 0.
     pub fn open(&self, live: &Generation, age: usize) -> Option<FjallSnapshot> {
         let mut state = self.state();
         let original = state.kept.get_mut(age)?;
@@ -85,7 +87,8 @@ impl Originals {
             let path = live.sibling(original.number);
             let tables: Vec<Table> = open_tables(&path.join(live.tree_name())).ok()?;
             let content = FjallSnapshot::of_tables(Tables::of_original(path, &tables, live).ok()?);
-            // What is trusted of a table without a list depends on the errors of this moment.
+            // What is trusted of a table without a list of checksums depends on the errors of this
+            // moment. So such content is not cached, and the next call opens it again.
             if !content.tables.readers().all(|reader| reader.checksums().is_some()) {
                 return Some(content);
             }
@@ -110,7 +113,7 @@ impl Originals {
         if self.state().released_at.is_none_or(|batches| durable < batches) {
             return Ok(());
         }
-        // A value file that could not be linked may still come back to an original.
+        // The live generation lacks a value file, which may yet become readable in an original.
         if live.generation().lacks_value_files(live.files()) {
             return Ok(());
         }
@@ -131,13 +134,14 @@ impl Originals {
 }
 
 impl Original {
+    /// Removes its files, or leaves that to the last snapshot that still reads them.
     fn remove(self, live: &Generation, proof: GenerationProof<'_>) {
         let path = live.sibling(self.number);
         assert_ne!(path, live.path(), "expected an original, found the live generation");
         match self.former.upgrade() {
             Some(former) => former.retire(true),
             None => {
-                // A damaged file may resist. Each opening tries again.
+                // The removal of a damaged file may fail. Each opening tries again.
                 let _ = remove_generation(&path, proof);
             }
         }

@@ -1,8 +1,8 @@
-//! Turns a panic of the engine, while it opens files, into a sentence that names them.
+//! Turns a panic of fjall, while it opens files, into an error that names them.
 //!
 //! Catching the panic is not enough. If fjall holds a lock at that moment, its destructor panics
 //! again, and the process aborts before the panic reaches the caller. So a panic hook prints the
-//! sentence first. It calls the hook that was there before, and adds nothing to other panics.
+//! error first. It calls the hook that was there before, and adds nothing to other panics.
 
 use std::{
     cell::RefCell,
@@ -16,7 +16,7 @@ use std::{
 
 use super::{KvError, errors::damaged};
 
-/// How long a panic waits for its sentence to be written.
+/// How long a panic waits for its error to be written.
 const PRINT_TIME_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
@@ -24,7 +24,8 @@ thread_local! {
     static OPENING: RefCell<Option<PathBuf>> = const { RefCell::new(None) };
 }
 
-/// Runs `open`, which reads `path`. Its state must not be used after a panic.
+/// Runs `open`, which reads `path`, and reports a panic as damage of `path`. Whatever `open` has
+/// changed must not be used after a panic.
 pub fn catch_panic<T>(path: &Path, open: impl FnOnce() -> T) -> Result<T, KvError> {
     static HOOK: Once = Once::new();
     // A thread that is unwinding may not change the hook.

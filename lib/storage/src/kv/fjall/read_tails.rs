@@ -1,11 +1,13 @@
-//! The places of the tails that the writer has read from `Current` since the last flush.
+//! The places of the tails that the writer has read from the space `Current` since the last flush.
+//! A *tail* is the part of a large value that is in a value file (`separation.rs`).
 //!
-//! The store reads a version before it moves it to `Past`. With its place, the flush neither
-//! searches for the tail nor writes it again.
+//! The store reads a version before it moves it to the space `Past`. If it knows the place, the
+//! flush neither searches for the tail nor writes it again.
 //!
-//! A liveness scan relies on a dead tail never getting a pointer again. So no place is kept from
-//! tables that are older than those of the last scan. All places are dropped when a value is found
-//! damaged, so that the flush checks them, and writes a sound copy from memory if it has to.
+//! A liveness scan (`liveness.rs`) relies on a dead tail never getting a pointer again. So no place
+//! is kept from tables that are older than those of the last scan. All places are dropped when a
+//! value is found damaged, so that the flush checks them, and writes a sound copy from memory if it
+//! has to.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,7 +15,8 @@ use rustc_hash::FxHashMap;
 
 use super::{TailName, value_pointer::Pointer};
 
-/// Each takes 80 bytes. Further tails are searched for, or written again.
+/// The most places that are kept, of 80 bytes each. Further tails are searched for, or written
+/// again.
 const TAILS_MAX: usize = 1 << 15;
 
 /// The places, for the writer that adds them and the flush that takes them.
@@ -22,7 +25,7 @@ pub struct ReadTails(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The version of the tables of the last scan.
+    /// The version of the tables that the last liveness scan began to read.
     scanned: u64,
     tails: Vec<(TailName, Pointer)>,
 }

@@ -1,4 +1,10 @@
 //! The reads of the engine's writer, and those that other threads make ahead of it.
+//!
+//! A large value has a *head* in its table, and a *tail* in a value file (`separation.rs`). Unlike
+//! a snapshot, the writer times its reads of `Current`, the space of the newest versions. If they
+//! often wait for the disk (`slow_reads.rs`), other threads read its next keys ahead.
+//!
+//! `look_up` returns `Err` with the tables if no memtable has the key.
 
 use std::{
     sync::{Arc, MutexGuard, PoisonError, Weak},
@@ -86,6 +92,7 @@ impl Reader for FjallKv {
         let is_short = has_short_tail(&stored);
         let read = || tables.value(space, key, stored);
         let value = if is_short { self.timed(read) } else { read() }?;
+        // The store may move this version to `Past`, and the flush can then share its tail.
         if let Some(name) = tables.tail_name(key, &value) {
             tables.generation().values().read_tails.add(tables.version(), name, pointer);
         }

@@ -12,7 +12,9 @@
 //! keyspaces/0/              a tree with the names and options of the other keyspaces
 //! keyspaces/<n>/            the tree with the content (`tree_format.rs`)
 //! ```
-//! A generation is complete before `CURRENT` names it, so no crash explains a missing file.
+//! The tree in `keyspaces/0` is the *catalog*. A tree's *manifest* lists its tables, and its
+//! *pointer* names the newest manifest. A generation is complete before `CURRENT` names it, so no
+//! crash explains a missing file.
 //!
 //! # Repairs
 //! The checks change nothing. Afterwards a missing journal is created, and files that NFS or FUSE
@@ -21,10 +23,10 @@
 //! rebuilt ([`Mend`]).
 //!
 //! # Left out
-//! The blocks of the content: reading them all would delay each start, and each is checked when it
-//! is read. Only a table without a list of checksums is read whole, as at the first start after an
-//! earlier version. An older version of a tree that is complete: it is a state that the store once
-//! had.
+//! The blocks of the content are not checked: reading them all would delay each start, and each is
+//! checked when it is read. Only a table without a list of checksums is read whole, as at the first
+//! start after an earlier version. Nor is an older version of a tree noticed, if it is complete: it
+//! is a state that the store once had.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -83,13 +85,14 @@ pub struct CheckedGeneration {
     /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
     content: Tree,
-    /// The files of a running engine change, which would look like damage.
+    /// Keeps other processes out, because the files of a running engine change, which would look
+    /// like damage. `None` if the lock's file is among the `mends`.
     _lock: Option<Lock>,
 }
 
 /// How a damaged file is rebuilt.
 pub enum Mend {
-    /// It gets this content.
+    /// The file at this path gets this content.
     File(PathBuf, Vec<u8>),
     /// The catalog is the same in all generations, so it is taken from a new one.
     Catalog,
@@ -106,11 +109,13 @@ impl CheckedGeneration {
         let has_journal = check_journals(generation, &mut mends)?;
 
         let keyspaces = generation.join(KEYSPACES);
+        // The directory of the content, as the catalog names it, and the catalog's leftovers.
         let catalog = Tree::check(keyspaces.join(CATALOG), read_manifest)
             .and_then(|catalog| Ok((content_keyspace(&keyspaces, &catalog)?, catalog.leftovers)));
         let usual = (keyspaces.join(USUAL_CONTENT_ID.to_string()), Vec::new());
         let (directory, mut leftovers) = match catalog {
-            // A new catalog names only the usual keyspace, and fjall would delete any other.
+            // A damaged catalog is rebuilt only if the usual keyspace is the only one. A new
+            // catalog names no other, and fjall would delete them.
             Err(error) if keyspaces_beside_catalog(&keyspaces)?.ne([USUAL_CONTENT_ID]) => return Err(error),
             catalog => or_mend(catalog, Mend::Catalog, &mut mends)?.unwrap_or(usual),
         };
@@ -131,7 +136,8 @@ impl CheckedGeneration {
         for (mend, _) in &self.mends {
             match mend {
                 Mend::File(path, content) => {
-                    // The usual name of a temporary file would look like a manifest.
+                    // The usual temporary name for a manifest, `v<n>.new`, would look like a
+                    // manifest itself.
                     let fresh = self.path.join("mended.new");
                     replace_file_through(&fresh, path, content).map_err(failed("rebuilding", path))?;
                 }
@@ -248,7 +254,7 @@ fn check_format(path: &Path) -> Result<(), KvError> {
     Err(damaged(path, format!("expected \"{expected}\", found \"{found}\"")))
 }
 
-/// Returns whether there is a journal.
+/// Checks that fjall's journals are empty, and returns whether there is one.
 fn check_journals(generation: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result<bool, KvError> {
     let mut has_journal = false;
     for entry in list(generation)? {
@@ -259,7 +265,8 @@ fn check_journals(generation: &Path, mends: &mut Vec<(Mend, KvError)>) -> Result
         if !entry.kind.is_file() || entry.name.strip_suffix(".jnl").and_then(number).is_none() {
             return Err(foreign(&entry.path));
         }
-        // fjall stops reading at a zero, and would apply other records on top of the tables.
+        // A journal is empty if it has no bytes or begins with a zero, at which fjall stops
+        // reading. It would apply any records on top of the tables.
         let mut first = [0];
         if let Err(error) = File::open(&entry.path).and_then(|mut file| file.read(&mut first)) {
             let error = unreadable(&entry.path)(error);
@@ -297,13 +304,14 @@ struct Tree {
     directory: PathBuf,
     /// In the order in which a read of one key looks into them.
     tables: Vec<CheckedTable>,
-    /// A run for each table.
+    /// The readers of `tables`, each as a run of its own.
     runs: Vec<Run>,
     /// Removed tables that the file system has kept under another name.
     leftovers: Vec<PathBuf>,
 }
 
 impl Tree {
+    /// Checks the tree in `directory`. `list_tables` reads its manifest.
     fn check(
         directory: PathBuf,
         list_tables: impl FnOnce(&Path) -> Result<Vec<ListedTable>, KvError>,
@@ -368,8 +376,9 @@ impl CheckedTable {
     fn of(tree: &Path, listed: &ListedTable, must_be_sound: bool) -> Result<Self, KvError> {
         let path = tree.join(TABLES).join(listed.id.to_string());
         let mut new_checksums = None;
-        // lsm-tree allocates by a count in the end of a table before it compares a checksum, which
-        // can abort the process.
+        // The *end* of a table is its metadata, its table of contents and its trailer. It is
+        // verified first, because lsm-tree allocates memory by a count in it before it compares a
+        // checksum, which can abort the process.
         let has_own_end = match BlockChecksums::load(&path, listed.checksum) {
             Some(saved) if !must_be_sound => saved.has_end_of(&path).map_err(unreadable(&path))?,
             _ => match BlockChecksums::of_file(&path, listed.checksum) {
@@ -420,10 +429,12 @@ fn has_trusted_end(path: &Path, checksum: u128) -> Result<bool, KvError> {
     }
 }
 
-/// Opens a table as fjall will, but outside its locks and with the file's name in errors.
+/// Opens a table as fjall will, but outside its locks and with the file's name in errors. If it
+/// `pins`, the filter and the index are read too.
 fn open_table(path: &Path, listed: &ListedTable, pins: bool) -> Result<Table, KvError> {
     let checksum = Checksum::from_raw(listed.checksum);
-    // With these, the table keeps no file open. Nothing reads through them.
+    // A table that is given a cache of descriptors does not keep its own file open. Nothing reads
+    // through this cache.
     static FILES: LazyLock<Arc<DescriptorTable>> = LazyLock::new(|| Arc::new(DescriptorTable::new(1)));
     let files = Some(Arc::clone(&FILES));
     let open = || {
@@ -442,8 +453,9 @@ fn no_cache() -> Arc<Cache> {
     Arc::clone(&EMPTY)
 }
 
-/// A read takes the value of the first table, and a merge the one with the highest sequence number.
-/// Both must be the same.
+/// Checks that the order of the tables agrees with their sequence numbers. A read takes a key's
+/// value from the first table that has it, and a merge takes the one with the highest sequence
+/// number. Both must be the same.
 fn check_order(tables: &[CheckedTable]) -> Result<(), KvError> {
     let mut first_level: Vec<&Table> = Vec::new();
     for CheckedTable { table, level, .. } in tables {
@@ -491,7 +503,7 @@ fn read_manifest(tree: &Path) -> Result<Vec<ListedTable>, KvError> {
     decode_manifest(&manifest).ok_or_else(|| damaged(&path, "expected a list of tables, found none"))
 }
 
-/// Returns the leftovers of removed tables.
+/// Refuses foreign names in the folder of the tables, and returns the leftovers of removed tables.
 fn check_table_names(tables: &Path) -> Result<Vec<PathBuf>, KvError> {
     // Some backups leave out empty directories. A missing table is noticed when it is opened.
     if !tables.try_exists().map_err(unreadable(tables))? {
@@ -525,7 +537,8 @@ fn list(directory: &Path) -> Result<Vec<Entry>, KvError> {
     fs::read_dir(directory).and_then(|entries| entries.map(entry).collect()).map_err(unreadable(directory))
 }
 
-/// A number as the engine writes it. It would take `07` for a second file `7`.
+/// Parses a number, but only in the form in which fjall writes it. fjall would take `07` for a
+/// second file `7`.
 fn number(name: &str) -> Option<u64> {
     name.parse().ok().filter(|number: &u64| number.to_string() == name)
 }

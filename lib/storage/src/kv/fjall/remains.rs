@@ -1,4 +1,5 @@
-//! Opens what is left of a damaged engine, and leaves its directory as it is.
+//! Opens what is left of a damaged engine, and leaves its directory as it is. This serves the
+//! salvage of a stopped member.
 //!
 //! The engine runs in a scratch directory, with copies of the small files and links to the large.
 //! A file that cannot be read becomes an empty one. A table that keeps the engine from opening is
@@ -36,19 +37,21 @@ use crate::kv::{Direction, Reader as _};
 #[doc(hidden)]
 #[non_exhaustive]
 pub struct Remains {
-    /// It has no background threads. Its other damage is found as usual, when it is read.
+    /// The engine, without background threads. Its other damage is found as usual, when it is read.
     pub engine: FjallKv,
     /// The tables that kept it from opening.
     pub tables: BTreeSet<PathBuf>,
-    /// Whether each of these may have had just the changes of one period. The caller must check.
+    /// Whether each of these tables may be the result of a single flush, and so has had just the
+    /// changes of one period. The caller must check that.
     pub are_flushes: bool,
-    /// Where these have lost entries, which are now missing, older, or back after their deletion.
+    /// The spans in which these tables have lost entries. A key there may be missing, have an older
+    /// value, or be back after its deletion.
     pub lost: Vec<(Space, Span)>,
 }
 
 impl Remains {
-    /// Opens the content of `directory` in the empty directory `scratch`. Unless it `keeps_blocks`,
-    /// it leaves out the whole of each table that is in the way.
+    /// Opens the content of `directory` in the empty directory `scratch`. A table that keeps the
+    /// engine from opening is left out whole, or with `keeps_blocks` only its damaged blocks are.
     ///
     /// # Errors
     /// When it is unknown which tables count, or `scratch` cannot be written.
@@ -56,6 +59,7 @@ impl Remains {
         let mut links = Vec::new();
         mirror(directory, scratch, &mut links).map_err(failed("copying", directory))?;
         restore_tables(scratch)?;
+        // The path in `directory` for one in `scratch`, for the report.
         let original = |path: &Path| path.strip_prefix(scratch).map(|name| directory.join(name)).ok();
         let mut tables = BTreeSet::new();
         let mut lost = Vec::new();
@@ -73,7 +77,7 @@ impl Remains {
             let mut has_changed = false;
             for (table, name) in broken.iter().filter_map(|table| Some((table, original(table)?))) {
                 let Some(listed) = Listed::of(table) else { continue };
-                // Blocks that have failed before are of no use.
+                // A table that fails again after it was written anew is left out whole.
                 let keeps_blocks = keeps_blocks && !tables.contains(&name);
                 are_flushes &= listed.is_flush;
                 lost.extend(replace_table(table, listed, keeps_blocks)?.iter().flat_map(by_space));
@@ -93,7 +97,8 @@ impl Remains {
 }
 
 impl FjallKv {
-    /// Takes over all value files of the `original` directory, because their ledger may be lost.
+    /// Takes over all value files of the damaged directory `original`. The ledger that lists them
+    /// (`value_set.rs`) may have been lost with a table.
     fn adopt_values(&mut self, original: &Path) -> Result<(), KvError> {
         let generation = self.state.tables().generation().clone();
         let from = generation_path(original, self.format.live()).join(VALUES);
@@ -101,7 +106,7 @@ impl FjallKv {
             mirror(&from, generation.values().folder.path(), &mut Vec::new())
                 .map_err(failed("copying", &from))?;
             generation.values().adopt_files()?;
-            // An excision reads the ledger from the tables.
+            // An empty flush writes the new ledger, which an excision reads from the tables.
             separation::flush(&Tables::of(&generation), &Memtable::default(), &BTreeSet::new(), true)?;
             self.state.replace(FjallSnapshot::of(&generation));
         }
@@ -123,7 +128,7 @@ fn open_with_metadata(directory: &Path) -> Result<FjallKv, KvError> {
 /// Copies the small files of a directory, and links the large ones. Adds the links to `links`.
 fn mirror(from: &Path, to: &Path, links: &mut Vec<PathBuf>) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    // The opening misses what cannot be listed, and says whether it needs that.
+    // What cannot be listed is left out. The opening reports it as missing if it needs it.
     for entry in fs::read_dir(from).into_iter().flatten().map_while(Result::ok) {
         let path = entry.path();
         let copy = to.join(entry.file_name());
@@ -161,7 +166,8 @@ fn is_table(path: &Path) -> bool {
     path.parent().is_some_and(|tables| tables.ends_with(TABLES))
 }
 
-/// Whether a file of the engine in `directory` belongs to an original, whose damage is known.
+/// Whether a file of the engine in `directory` belongs to a generation that is only preserved
+/// (`originals.rs`), and whose damage is known.
 fn is_in_original(path: &Path, directory: &Path) -> bool {
     let numbers = generations(directory).unwrap_or_default();
     let marks = numbers.iter().filter_map(|number| marked(&generation_path(directory, *number)).ok());
@@ -181,10 +187,12 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
     let remnant =
         inspect(&mut bytes, checksum, BlockChecksums::load(table, checksum).as_ref()).into_remnant();
     let Entries { mut sound, mut lost } = remnant.entries(&bytes, all.clone());
+    // The file has the content of another table.
     if remnant.table_id(&bytes).is_some_and(|found| found != id) {
         sound.clear();
     }
-    // Blocks that may be of another time are better than none, if the report says so.
+    // Untrusted blocks may be of another time. They are better than none, so they are kept, but all
+    // keys are reported as lost.
     if sound.is_empty() || !remnant.is_trusted {
         lost = vec![all];
     }
@@ -192,7 +200,7 @@ fn replace_table(table: &Path, listed: Listed<'_>, keeps_blocks: bool) -> Result
     let changed = if sound.is_empty() {
         without_table(&manifest, id)
     } else {
-        // It is a link to the original.
+        // The table is a link to the damaged file, which must not be overwritten.
         remove_file(table, Proof::FollowsFromOthers).map_err(failed("removing", table))?;
         with_checksum(&manifest, checksum, write_table(table, id, sound)?)
     };

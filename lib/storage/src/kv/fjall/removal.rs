@@ -1,4 +1,6 @@
-//! The only place where the engine removes files. Each removal names its proof, which is checked.
+//! The only place where the engine removes files. Each removal names its *proof*: the reason why no
+//! data is lost. A proof that lists numbers is checked here, and the others only record the
+//! caller's reason.
 //!
 //! lsm-tree removes two kinds of files by itself: the tables that a merge has replaced, once the
 //! manifest with its result is durable, and at an opening those that the manifest does not list.
@@ -18,7 +20,8 @@ pub enum Proof<'a> {
     NotListed(&'a BTreeSet<u64>),
     /// The engine has removed it before, and NFS or FUSE has kept it under another name.
     RemovedBefore,
-    /// It marks an original, whose gaps the live generation has durably closed.
+    /// It is the mark that keeps a preserved generation (`originals.rs`), and the live generation
+    /// has durably closed the gaps, the ranges of lost entries, for which that was kept.
     GapsClosed,
 }
 
@@ -30,7 +33,8 @@ pub enum GenerationProof<'a> {
     Retired,
     /// `CURRENT` durably names another one, which needs only these generations.
     NotNeeded(&'a BTreeSet<u64>),
-    /// The live generation has durably closed the gaps for which this original was kept.
+    /// It is a preserved generation, and the live one has durably closed the gaps for which it was
+    /// kept.
     GapsClosed,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! A flipped bit is corrected in place. A table whose entries are all sound is written again, since
 //! its filter, its index and its trailer follow from them. The new table has a new number, so that
-//! one change of the tree's pointer replaces the old one. The next opening removes that.
+//! one change of the tree's *pointer*, the file that names its manifest, replaces the old table.
+//! The next opening removes the old file.
 
 use std::{
     fs,
@@ -30,6 +31,7 @@ use super::{
 /// When `directory` cannot be read.
 pub fn restore_tables(directory: &Path) -> Result<usize, KvError> {
     let numbers = generations(directory)?;
+    // The generations that are only preserved (`originals.rs`) stay as they are.
     let marks = numbers.iter().filter_map(|number| marked(&generation_path(directory, *number)).ok());
     let originals = Vec::from_iter(marks.flatten());
     let mut restored = 0;
@@ -57,6 +59,8 @@ struct Manifest {
 }
 
 impl Manifest {
+    /// Reads the manifest, or its spare copy. `None` if neither is sound and known to be the
+    /// newest.
     fn of(tree: PathBuf) -> Option<Self> {
         let read = |path: &Path| fs::read(path).ok();
         let mut both = read_both(&tree, read).filter(|both| verify(both).is_some());
@@ -85,6 +89,7 @@ impl Manifest {
 
         let remnant = inspection.into_remnant();
         let Entries { sound, lost } = remnant.entries(&content.bytes, Span::ALL);
+        // Whether the sound blocks are known to be this table's.
         let is_own = remnant.is_trusted && remnant.table_id(&content.bytes).is_none_or(|id| id == listed.id);
         if !is_own || !lost.is_empty() || sound.is_empty() {
             return Ok(false);
@@ -108,7 +113,7 @@ impl Manifest {
     /// Makes the next version the newest one, atomically and durably.
     fn replace(&mut self, bytes: Vec<u8>) -> Result<(), KvError> {
         let version = self.version + 1;
-        // The usual name of a temporary file would look like a manifest.
+        // The usual temporary name, `v<n>.new`, would look like a manifest itself.
         replace_file_through(&self.tree.join("manifest.new"), &self.tree.join(format!("v{version}")), &bytes)
             .and_then(|()| replace_file(&self.tree.join(TREE_POINTER), &encode_pointer(version, &bytes)))
             .map_err(failed("writing", &self.tree))?;

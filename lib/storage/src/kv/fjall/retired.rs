@@ -1,8 +1,9 @@
 //! Keeps replaced tables and memtables until their last reader is gone.
 //!
-//! The last owner of merged tables removes their files, which takes milliseconds for each. That of
-//! a memtable frees up to a million allocations. Clients wait for readers, so none of these may be
-//! the last owner.
+//! The last owner of merged tables removes their files, which takes milliseconds for each. The last
+//! owner of a memtable frees up to a million allocations. Clients wait for readers, so a reader
+//! must never be the last owner. This list keeps a reference, and a background thread drops it when
+//! it is the only one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

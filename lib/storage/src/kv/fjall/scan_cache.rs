@@ -38,7 +38,7 @@ const SCAN_ENTRIES_MAX: usize = 1_024;
 /// This many scans go uncached while the cache is full. Then it is cleared, since clients may read
 /// something else now.
 const UNCACHED_SCANS_MAX: usize = 1 << 16;
-/// A page with fewer entries is merged with the one before it.
+/// A new page is merged with the adjacent one before it if both have fewer entries.
 const SMALL_PAGE_ENTRIES: usize = 256;
 
 /// The pages of a set of tables.
@@ -51,7 +51,7 @@ struct Inner {
     pages: BTreeMap<Bytes, Arc<Page>>,
     /// The size of all pages.
     bytes: usize,
-    /// How often something was not cached since the cache is full.
+    /// The number of lookups that have found no page since the cache became full.
     uncached: usize,
 }
 
@@ -70,7 +70,8 @@ impl Page {
 /// The result of a lookup.
 enum Lookup {
     Page(Arc<Page>),
-    /// No page has the key. The next page starts at `next`, if there is one.
+    /// No page has the key. The next page starts at `next`, if there is one. `is_full` says that
+    /// the cache would not take a new page.
     Gap {
         next: Option<Bytes>,
         is_full: bool,
@@ -91,6 +92,7 @@ impl ScanCache {
         let after = inner.pages.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded)).next();
         let next = after.map(|(start, _)| start.clone());
         let is_full = inner.bytes >= BYTES_MAX;
+        // After enough misses, a full cache asks for a page again, and `insert` then clears it.
         inner.uncached += usize::from(is_full);
         Lookup::Gap { next, is_full: is_full && inner.uncached < UNCACHED_SCANS_MAX }
     }
@@ -134,7 +136,7 @@ impl ScanCache {
 pub struct CachedScan<F, I> {
     pages: Arc<ScanCache>,
     read: F,
-    /// The part that is not read yet.
+    /// The part of the span from the start of the present source on.
     left: Span,
     source: Source<I>,
     /// How many more entries may be cached.
@@ -224,6 +226,8 @@ where
                         page.read.push(entry.clone());
                         self.cacheable -= 1;
                         if self.cacheable == 0 {
+                            // The scan is too long to be cached. An empty page adds nothing when it
+                            // is dropped.
                             page.read = Vec::new();
                             *new_page = None;
                         }

@@ -4,6 +4,10 @@
 //! no checksums of its own: the scrubber collects them from the pointers, and then reads the files
 //! in order. It reads past the page cache, which may have a sound copy of what the disk has lost.
 //! Such a copy, or a table with its bits corrected (`blocks.rs`), is written back in place.
+//!
+//! A value file holds the *tails* of large values, and the tables have *pointers* to them. A *walk*
+//! reads all pointers. They may not all fit into memory, so a *pass* of the scrubber checks the
+//! tails in rounds, each with a walk of its own.
 
 use std::{
     collections::BTreeSet,
@@ -27,24 +31,24 @@ use super::{
     value_pointer::{Extent, Pointer, Stored},
 };
 
-/// About the memory of a tail that a walk over the pointers has collected. A walk takes as much as
-/// a memtable, or half as much as the filters and indexes may.
+/// The approximate memory for each tail that a walk has collected. A walk takes as much memory as a
+/// memtable, or half as much as the filters and indexes may take, if that is more.
 const BYTES_PER_TAIL: u64 = 32;
-/// In a large store it collects more, so that a pass needs at most so many further walks. They then
-/// take 5 bytes of memory for each pointer.
+/// In a large store a walk collects more, so that a pass needs at most so many further walks. They
+/// then take 5 bytes of memory for each pointer.
 const WALKS_MAX: usize = 8;
 /// The entries that a walk reads between two pauses.
 const STEP_ENTRIES: u64 = 4_096;
-/// What such an entry counts, in bytes.
+/// The bytes that each such entry adds to [`Scrubbed::bytes`].
 const ENTRY_BYTES: u64 = 64;
 
 /// The result of a pass of the scrubber.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Scrubbed {
-    /// The bytes that were read.
+    /// The number of bytes that were read.
     pub bytes: u64,
-    /// The tables and values that were damaged.
+    /// The number of tables and values that were damaged.
     pub damaged: u64,
     /// Whether a damaged table has kept it from reading some values. The next pass reads them, once
     /// the damage is cut out.
@@ -60,7 +64,7 @@ struct Tail {
     checksum: u32,
 }
 
-/// Is told the result so far. It may pause, and returns whether to go on.
+/// A callback that gets the result so far. It may pause, and returns whether to go on.
 type Pace<'p> = &'p mut dyn FnMut(Scrubbed) -> bool;
 
 struct Pass<'p> {
@@ -131,7 +135,7 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Returns the bytes that it has read.
+    /// Reads a table from the disk itself, and mends it or notes its damage. Returns its length.
     fn check_table(&mut self, generation: &Generation, reader: &TableReader) -> Result<u64, KvError> {
         let path = &reader.table.path;
         let content = read_whole(path, true).map_err(failed("reading", path))?;
@@ -154,6 +158,7 @@ impl Pass<'_> {
         let memory = generation.table_bytes().max(generation.format().limits().pinned_bytes / 2);
         let mut tails_max = (memory / BYTES_PER_TAIL).max(1) as usize;
         // Each round collects the lowest tails behind this one, as many as fit into the memory.
+        // `None` is less than any tail.
         let mut after = None;
         drop(generation);
 
@@ -176,9 +181,11 @@ impl Pass<'_> {
             })?;
 
             let damaged = self.check_tails(&Vec::from_iter(tails.iter().copied()), &walked)?;
+            // The generation has changed since the walk, so this round is repeated.
             if !is_of(&self.state.tables(), &walked) && !self.is_ended {
                 continue;
             }
+            // The tails were collected without their keys, which a second walk finds.
             if !damaged.is_empty() {
                 self.walk(|tables, space, key, stored| {
                     if tails_of(&stored).any(|tail| damaged.contains(&tail)) {
@@ -226,7 +233,9 @@ impl Pass<'_> {
         Ok(())
     }
 
-    /// Returns the tails that are damaged, and that the page cache does not have either.
+    /// Reads the sorted `tails` from the disk, neighbours together, and restores damaged ones from
+    /// the page cache. Returns those that stay damaged. `walked` is the generation that they are
+    /// of.
     fn check_tails(
         &mut self,
         mut tails: &[Tail],
@@ -256,7 +265,8 @@ impl Pass<'_> {
                 let is_restored = tail.matches(&cached)
                     && folder.restore(file, tail.offset, &cached, tail.checksum).is_ok();
                 if !is_restored {
-                    // A file that was deleted can still be read while it is open.
+                    // A file that was deleted can still be read while it is open. It is closed, so
+                    // that the read of the entry fails too, and notes the damage.
                     folder.close(file);
                     damaged.insert(*tail);
                 }
@@ -284,11 +294,12 @@ impl Tail {
     }
 }
 
-/// Another generation has other files with the same numbers.
+/// Whether the tables are of this generation. Another one has other files with the same numbers.
 fn is_of(tables: &Tables, generation: &Weak<Generation>) -> bool {
     Arc::as_ptr(tables.generation()) == generation.as_ptr()
 }
 
+/// The tail that an entry points to, and the one with which that was compressed.
 fn tails_of(stored: &Stored) -> impl Iterator<Item = Tail> + use<> {
     let of_pointer = |pointer: Pointer| pointer.extents().map(move |extent| Tail::of(pointer.file, extent));
     stored.tail.into_iter().flat_map(of_pointer)

@@ -8,7 +8,7 @@
 //!
 //! # How it works
 //! This follows Lu et al., "WiscKey: Separating Keys from Values in SSD-conscious Storage" (FAST
-//! 2016). The owner's [`Layout`] divides a value into a short *head* and a *tail*. A flush writes
+//! 2016). The store's [`Layout`] divides a value into a short *head* and a *tail*. A flush writes
 //! the long tails to a new value file (`value_file.rs`, `value_compression.rs`). The table gets the
 //! head and a pointer (`value_pointer.rs`). Memtables have whole values.
 //!
@@ -18,8 +18,8 @@
 //! `Current` that it deletes or, from 1 KiB on, replaces. It compares the bytes or their checksum,
 //! so a wrong name only costs space.
 //!
-//! The tails of `Past` that are written again die with the next compaction. All but the first few
-//! get a file of their own, which can then be removed without moving the others.
+//! The tails of `Past` that are written again die with the next compaction of the history. All but
+//! the first few get a file of their own, which can then be removed without moving the others.
 //!
 //! Nothing counts the pointers to a tail. The collector finds the files that hold mostly dead tails
 //! (`collector.rs`).
@@ -48,15 +48,17 @@ use super::{
 };
 use crate::arena::Arena;
 
-/// Shorter tails stay in the tables, where a scan reads many with one block. From here on, an entry
-/// with a pointer has less than a quarter of its whole size.
+/// Shorter tails stay in the tables, where a scan reads many with one block. From this length on,
+/// an entry with a pointer has less than a quarter of the size of the whole entry.
 const TAIL_BYTES_MIN: usize = 384;
-/// A shorter tail that a put moves from a cache to `Past` is written again: that costs less than
-/// finding its copy. A deletion always finds it, because it has to work on a full disk.
+/// When a put moves a version to `Past` without reading it from the tables, a shorter tail is
+/// written again: that costs less than finding its copy. A deletion always looks for the copy,
+/// because it has to work on a full disk.
 const REPLACED_BYTES_MIN: usize = 1 << 10;
 
 /// Writes a memtable on top of `tables`, which must be the newest, durably and atomically. No entry
-/// gets a pointer into the files `victims`. `is_last` is as for `Generation::flush`.
+/// gets a pointer into the files `victims`, which the collector is emptying. `is_last` is as for
+/// `Generation::flush`.
 pub fn flush(
     tables: &Tables,
     memtable: &Memtable,
@@ -87,6 +89,8 @@ pub fn flush(
     for writer in &mut separator.writers {
         writer.sync()?;
     }
+    // The new files are durable, and enter the ledger (`value_set.rs`) before a table points to
+    // them.
     let written = Vec::from_iter(separator.writers.into_iter().filter_map(Writer::keep));
     for file in &written {
         values.ledger().add(file.number, file.bytes);
@@ -105,7 +109,8 @@ pub fn flush(
         values.ledger().note_failure(file.number, before);
     }
     if generation.is_settled_at(before) {
-        // Each attempt on a full disk would leave another file.
+        // The flush has failed for good, so its files go. Otherwise each attempt on a full disk
+        // would leave another one.
         values.ledger().discard_failed(before);
         let _ = values.remove_obsolete(usize::MAX);
     } else {
@@ -125,22 +130,24 @@ pub fn long_tail(layout: Layout, space: Space, key: &Bytes, value: &Bytes) -> Op
     (TAIL_BYTES_MIN..=u32::MAX as usize).contains(&tail_bytes).then_some(split)
 }
 
+/// The state of one flush that moves long tails to value files.
 struct Separator<'a> {
     tables: &'a Tables,
     memtable: &'a Memtable,
     victims: &'a BTreeSet<u64>,
-    /// The second one, if there is one, takes the further tails of `Past`.
+    /// The new value files. The second one, if there is one, takes the tails of `Past` once these
+    /// would no longer make a small file.
     writers: Vec<Writer<'a>>,
-    /// The bytes of those that were written again.
+    /// The stored bytes of the tails of `Past` that this flush has written again.
     past_bytes: u64,
-    /// The tails that have a place by now.
+    /// The tails that this flush has given a place, each with its bytes for a comparison.
     written: FxHashMap<TailName, (Bytes, Pointer)>,
     /// The places of the tails that the store has just read (`read_tails.rs`).
     read: FxHashMap<TailName, Pointer>,
     /// The memtable's keys of `Log`.
     logged: FxHashSet<TailName>,
-    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up:
-    /// all of them, and only those that it deletes.
+    /// The tails of the entries of `Current` that the memtable replaces, once they are looked up.
+    /// Index 0 has all of them, and index 1 only those of the entries that it deletes.
     replaced: [Option<FxHashMap<TailName, Pointer>>; 2],
 }
 
@@ -189,6 +196,7 @@ impl Separator<'_> {
         }
 
         let read = if space == Space::Past { self.read.get(&name).copied() } else { None };
+        // A copy that the tables point to already. It is used only if its bytes are the same.
         let candidate = match space {
             _ if read.is_some() => read,
             // An entry of `Log` in the memtable hides the one in the tables.
@@ -201,6 +209,7 @@ impl Separator<'_> {
 
         let is_usable = |pointer: &Pointer| {
             let copy = || self.tables.whole(Stored { head: Bytes::new(), tail: Some(*pointer) });
+            // A tail that was just read is known to be sound, so its checksum is enough.
             let is_verified = read.is_some() && is_plain_copy(&pointer.tail, &tail);
             !self.victims.contains(&pointer.file) && (is_verified || copy().is_ok_and(|copy| copy == tail))
         };
@@ -225,6 +234,8 @@ impl Separator<'_> {
         Ok(pointer)
     }
 
+    /// The tails of the entries of `Current` that the memtable replaces, or with `only_deleted` of
+    /// those that it deletes. They are looked up at the first call.
     fn replaced(&mut self, layout: Layout, only_deleted: bool) -> &FxHashMap<TailName, Pointer> {
         let index = usize::from(only_deleted);
         let replaced =

@@ -1,4 +1,5 @@
-//! Notices that the writer spends much of its time waiting for the disk.
+//! Notices that the writer spends much of its time waiting for the disk to read keys. Other threads
+//! then read its next keys ahead (`reads.rs`).
 //!
 //! Reading ahead adds a third to the CPU time of a change whose key is in memory. So it must not
 //! begin for reads that have only waited for a core, nor for the few keys that the caches lack.
@@ -12,10 +13,11 @@ use std::{
 const SLOW_READ: Duration = Duration::from_micros(75);
 /// A read counts for at most this long, so that a single stall decides nothing.
 const WAIT_MAX: Duration = Duration::from_millis(4);
-/// The writer may wait for this fraction of its time, and for [`EXCESS_MAX`] beyond that.
+/// The writer may wait for one part in this many of its time, and for [`EXCESS_MAX`] beyond that.
 const WAITING_FRACTION: u32 = 8;
 const EXCESS_MAX: Duration = Duration::from_millis(16);
-/// The verdict lasts this long, because reading ahead removes its cause.
+/// The verdict lasts this long, because reading ahead makes the writer's reads fast, which would
+/// end it at once.
 const VERDICT_TIME: Duration = Duration::from_secs(2);
 
 /// A leaky bucket of the writer's waits.
@@ -23,6 +25,7 @@ const VERDICT_TIME: Duration = Duration::from_secs(2);
 pub struct SlowReads {
     /// The time that the writer has waited beyond its fraction.
     excess: Duration,
+    /// When the last slow read ended.
     last_ended: Option<Instant>,
     /// The end of the verdict that reads are slow.
     until: Option<Instant>,
@@ -41,6 +44,7 @@ impl SlowReads {
         }
     }
 
+    /// Whether the verdict that reads are slow still holds. The clock is read only if there is one.
     pub fn are_recent(&mut self, now: impl FnOnce() -> Instant) -> bool {
         self.until.take_if(|until| *until <= now());
         self.until.is_some()
@@ -48,11 +52,13 @@ impl SlowReads {
 }
 
 /// Whether a read was slow, and this thread has read from a disk since its last slow read. Without
-/// Linux's counter the time alone decides. A file system that bypasses the counter is never slow.
+/// Linux's counter the time alone decides. On a file system that bypasses the counter, no read
+/// counts as slow.
 pub fn has_waited_for_disk(took: Duration) -> bool {
     took >= SLOW_READ && bytes_from_disk().is_none_or(has_changed)
 }
 
+/// Whether this thread's counter differs from its value at the last call.
 fn has_changed(bytes: u64) -> bool {
     thread_local!(static SEEN_BYTES: Cell<u64> = const { Cell::new(0) });
     SEEN_BYTES.replace(bytes) != bytes

@@ -1,4 +1,6 @@
-//! The scrubber's check of the files that only an opening reads, and then repairs.
+//! The scrubber's check of the small files, which only an opening needs: `CURRENT`, fjall's
+//! `version`, the tables of its catalog, and each tree's manifest, the *pointer* that names it, and
+//! their spare copy. An opening also repairs them (`recovery_check.rs`).
 
 use std::path::{Path, PathBuf};
 
@@ -12,8 +14,8 @@ use super::{
     tree_format::{CATALOG, KEYSPACES, TREE_POINTER, decode_manifest},
 };
 
-/// Reads these files of a running engine from the disk, and returns the damaged ones. A pointer
-/// stands for its manifest too. A file that is just being replaced may look damaged.
+/// Reads these files of a running engine from the disk, and returns the damaged ones. A damaged
+/// manifest is reported as its pointer. A file that is just being replaced may look damaged.
 pub fn damaged_small_files(directory: &Path) -> Vec<PathBuf> {
     let read = |path: &Path| read_from_disk(path).ok();
     let current = directory.join(CURRENT);
@@ -29,7 +31,7 @@ pub fn damaged_small_files(directory: &Path) -> Vec<PathBuf> {
         damaged.push(version);
     }
     for tree in trees.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()) {
-        // It may be old or torn, so only an error counts.
+        // The spare copy may be old or torn, so only an error of the system counts.
         if read_error_of(&tree.join(SPARE)).is_some() {
             damaged.push(tree.join(SPARE));
         }

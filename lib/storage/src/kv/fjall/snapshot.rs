@@ -1,4 +1,9 @@
 //! A snapshot of the engine: its memtables over the tables of one version.
+//!
+//! A memtable has whole values. In a space that *has pointers*, a table has a large value as a
+//! *head* and a pointer to its *tail* in a value file, and *escapes* a value that would look like a
+//! pointer (`value_pointer.rs`). Scans merge all entries in that *stored* form, and decode them
+//! last.
 
 use std::sync::Arc;
 
@@ -13,7 +18,7 @@ use super::{
     value_pointer::{Stored, escape, needs_escape},
 };
 
-/// A snapshot. It keeps its files and memtables.
+/// A snapshot. Its files and memtables stay as long as it exists.
 #[derive(Clone)]
 pub struct FjallSnapshot {
     pub memtable: Memtable,
@@ -43,7 +48,7 @@ impl FjallSnapshot {
         self.memtable.get(space, key).or_else(flushing).cloned().ok_or(&self.tables)
     }
 
-    /// A scan, which keeps what it needs of `self`.
+    /// A scan with whole values, which does not borrow `self`.
     pub fn entries(
         &self,
         space: Space,
@@ -91,6 +96,7 @@ impl FjallSnapshot {
         direction: Direction,
         has_pointers: bool,
     ) -> impl Iterator<Item = Result<Entry, KvError>> + use<> {
+        // Only the scans by which clients list keys use the cache (`scan_cache.rs`).
         let is_listed = space == Space::Current && direction == Direction::Forward;
         // Exactly one of the two scans runs. They have different types.
         let cached = is_listed.then(|| self.tables.cached_scan(space, span.clone()));
@@ -121,7 +127,8 @@ impl FjallSnapshot {
     }
 }
 
-/// The result of looking for a key in the memtables: its change, or the tables to look into.
+/// The result of looking for a key in the memtables: `Ok` with its value, or with `None` if it is
+/// deleted there. `Err` is no failure, but has the tables to look into.
 pub type Lookup<T> = Result<Option<Bytes>, T>;
 
 /// Completes a lookup with the whole value.
@@ -147,11 +154,14 @@ pub fn get_head(
     }
 }
 
+/// Reads an entry of the tables, without its tail.
 pub fn stored(tables: &Tables, space: Space, key: &[u8]) -> Result<Option<Stored>, KvError> {
     tables.get(space, key)?.map(|entry| decode(tables.has_pointers(space), entry)).transpose()
 }
 
-/// A list passes every entry through here, so a plain one is not taken apart.
+/// Turns a stored entry into its whole value. A list passes every entry through here, so a plain
+/// one is not taken apart. Only pointers and escaped values begin like a value that needs an
+/// escape.
 #[inline]
 fn whole(
     tables: &Tables,

@@ -1,8 +1,9 @@
-//! A second copy of the pointer and the manifest of the content, which say which tables count.
+//! A second copy of two files of a tree: the *manifest*, which lists its tables, and the *pointer*,
+//! which has the number and the checksum of the newest manifest (`tree_format.rs`).
 //!
-//! The copy is written after each change, without a sync, and earlier versions leave it as it is.
-//! So it may be old or torn. It is used only if one of the two files is damaged, and the other
-//! proves that the copy is of the newest version.
+//! The copy is written after each change, without a sync, and earlier versions of the program do
+//! not update it. So it may be old or torn. It is used only if one of the two files is damaged, and
+//! the other proves that the copy is of the newest version.
 //!
 //! ```text
 //! spare = pointer · manifest
@@ -64,7 +65,8 @@ pub fn sound_manifest(tree: &Path, version: u64) -> Option<Vec<u8>> {
     whole.find(|copy| copy.version == version).map(|copy| copy.manifest.to_vec())
 }
 
-/// `None` unless the pointer or the manifest proves that the copy is of the newest version.
+/// Finds the right content for a damaged pointer or manifest, and changes nothing. `None` unless
+/// the other of the two proves that the copy is of the newest version.
 pub fn mend(tree: &Path) -> Option<Mended> {
     let spare = fs::read(tree.join(SPARE)).ok()?;
     let Verified { version, pointer, manifest } = verify(&spare)?;
@@ -83,7 +85,7 @@ pub fn mend(tree: &Path) -> Option<Mended> {
     is_proven.then(|| Mended { path: pointer_path, content: pointer.to_vec(), tables })
 }
 
-/// `None` if the pointer of a copy does not have the checksum of its manifest.
+/// Splits a copy into its parts. `None` if its pointer does not have the checksum of its manifest.
 pub fn verify(spare: &[u8]) -> Option<Verified<'_>> {
     let (pointer, manifest) = spare.split_at_checked(POINTER_BYTES)?;
     let version = version_of(pointer)?;

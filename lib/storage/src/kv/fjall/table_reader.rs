@@ -5,12 +5,16 @@
 //! Every lookup in a table needs both. Each is one block of up to a megabyte, and the cache of
 //! blocks drops it like any other, or refuses it because the cache has a small part for each core.
 //! Then each lookup reads and verifies the whole block again, which takes ten times as long as the
-//! rest. So the first lookup *pins* them, up to a limit. It also keeps the file open if it may:
-//! opening a file costs as much as the rest of a lookup.
+//! rest. So the first lookup *pins* them: the table's reader keeps them, up to a limit for all
+//! tables. It also keeps the file open if it may: opening a file costs as much as the rest of a
+//! lookup.
 //!
 //! The tables of the lowest levels are *partitioned*: their filters and indexes are many small
 //! blocks, which cannot be pinned. If half of the limit is free, and more than the usual cache, it
 //! becomes a cache for all blocks of these tables.
+//!
+//! In lsm-tree's `regions` of a table, `tli` is the *top index*. `index` is set only if the table
+//! is partitioned, and the top index then leads to the partitions of the index.
 
 use std::{
     borrow::Cow,
@@ -45,6 +49,7 @@ pub type Run = Arc<[Arc<TableReader>]>;
 
 /// The tables of a generation that readers use.
 pub struct OpenTables {
+    /// The readers that are in use, by the numbers of their tables.
     known: Mutex<BTreeMap<u64, Weak<TableReader>>>,
     shared: Arc<Shared>,
 }
@@ -54,7 +59,9 @@ struct Shared {
     tree: TreeId,
     cache: Arc<Cache>,
     files: Arc<DescriptorTable>,
+    /// The memory of all pinned blocks, and of the cache `partitions`.
     pinned_bytes: AtomicU64,
+    /// The number of pinned tables that may keep their file open.
     pinned_files: AtomicUsize,
     /// The cache for the blocks of partitioned tables, once there is room for one.
     partitions: OnceLock<Arc<Cache>>,
@@ -63,12 +70,13 @@ struct Shared {
 /// A table, and what is kept of it in memory.
 pub struct TableReader {
     pub table: Table,
-    /// All blocks, once the list is loaded or the file is verified.
+    /// The list of the checksums of all blocks, once it is loaded or the file is verified.
     checksums: OnceLock<BlockChecksums>,
     /// Until then, the blocks that can be trusted in a table that is damaged and has no list.
     remnant: OnceLock<BlockChecksums>,
     pinned: OnceLock<Pinned>,
-    /// Only one thread pins the table. Others do not wait for it: it may have a low priority.
+    /// Whether a thread pins the table, or has done so. Others do not wait for it: it may have a
+    /// low priority.
     is_claimed: AtomicBool,
     shared: Arc<Shared>,
 }
@@ -76,9 +84,10 @@ pub struct TableReader {
 struct Pinned {
     filter: Filter,
     index: IndexBlock,
-    /// For the other blocks that lookups read.
+    /// The cache for the other blocks that lookups read.
     cache: Arc<Cache>,
-    /// The place for its file, if that may stay open.
+    /// The slot for its open file; `None` if too many tables have one, so that it shares
+    /// lsm-tree's.
     file: Option<Mutex<Option<Arc<File>>>>,
 }
 
@@ -96,7 +105,8 @@ pub struct Located {
 }
 
 impl OpenTables {
-    /// lsm-tree closes the file of a removed table if it is among the `files` of its `tree`.
+    /// `files` is the cache of open files. If it and `tree` are those of lsm-tree itself, lsm-tree
+    /// closes the file of a table that it removes.
     pub fn new(tree: TreeId, cache: Arc<Cache>, files: Arc<DescriptorTable>) -> Self {
         let shared = Shared {
             tree,
@@ -171,7 +181,8 @@ impl TableReader {
         })
     }
 
-    /// Takes the list of a file that was found sound. That may be a new one under the old name.
+    /// Takes the list of a file that was found sound. That may be a new file under the old name, so
+    /// the open one is closed.
     pub fn trust(&self, checksums: BlockChecksums) {
         self.checksums.get_or_init(|| checksums);
         self.close();
@@ -191,7 +202,7 @@ impl TableReader {
         self.locate_through(top, key, &self.shared.cache)
     }
 
-    /// The greatest last key of a block that is before `key`.
+    /// The last key of the last block that ends before `key`.
     pub fn last_key_before(&self, top: &IndexBlock, key: &[u8]) -> Result<Option<Bytes>> {
         if self.table.regions.index.is_some()
             && let Some(partition) = seek(top, key)
@@ -215,7 +226,8 @@ impl TableReader {
             let block = Block::from_file(&*self.file()?, handle, CompressionType::None)?;
             self.verify(*handle.offset(), block, expected)
         };
-        // The file may have been put back, or its handle may be stale.
+        // After an error the file is opened anew: it may have been put back, or its handle be
+        // stale.
         read().inspect_err(|_| self.close())
     }
 
@@ -229,6 +241,7 @@ impl TableReader {
             .into())
     }
 
+    /// The table's newest entry of a key. `hash` is the key's hash for filters.
     fn get(&self, key: &[u8], hash: u64, limits: Limits) -> Result<Option<InternalValue>> {
         let pinned = self.pin(limits)?;
         let cache = pinned.map_or(&self.shared.cache, |pinned| &pinned.cache);
@@ -256,6 +269,7 @@ impl TableReader {
         let block = DataBlock::new(self.cached_block(cache, located.handle, BlockType::Data)?);
         let mut found = block.point_read(key, SeqNo::MAX);
         if let Some(entry) = &mut found {
+            // The numbers in the file are relative to one that the manifest has for the table.
             entry.key.seqno += self.table.global_seqno();
         }
         Ok(found)
@@ -279,7 +293,7 @@ impl TableReader {
         })
     }
 
-    /// Only verified blocks get into a cache.
+    /// Reads a block through a cache. Only verified blocks get into one.
     fn cached_block(&self, cache: &Cache, handle: BlockHandle, expected: BlockType) -> Result<Block> {
         if let Some(block) = cache.get_block(self.global_id(), handle.offset()) {
             return Ok(block);
@@ -328,7 +342,7 @@ impl TableReader {
         }
     }
 
-    /// Pins the table, if all pinned blocks then fit into the limit.
+    /// Pins the table, if all pinned blocks then fit into the limit. `None` if it is not pinned.
     fn pin(&self, limits: Limits) -> Result<Option<&Pinned>> {
         if self.claim(limits) {
             let pinned = self.read_pinned(limits).inspect_err(|_| self.is_claimed.store(false, Relaxed))?;
@@ -362,6 +376,7 @@ impl TableReader {
         Ok(Pinned { filter, index, cache: Arc::clone(self.cache_for_lookups(limits)), file })
     }
 
+    /// The usual cache, or for a partitioned table the larger one, as the module's header explains.
     fn cache_for_lookups(&self, limits: Limits) -> &Arc<Cache> {
         let Shared { cache, pinned_bytes, partitions, .. } = &*self.shared;
         let half = limits.pinned_bytes / 2;
@@ -375,6 +390,7 @@ impl TableReader {
         })
     }
 
+    /// The memory that pinning this table takes.
     fn pinned_bytes(&self) -> u64 {
         let regions = &self.table.regions;
         let filter_bytes = regions.filter_tli.map_or(self.table.filter_size(), |index| index.size());
@@ -395,6 +411,7 @@ impl Drop for TableReader {
     }
 }
 
+/// The first block in `index` whose last key is not before `key`.
 fn seek(index: &IndexBlock, key: &[u8]) -> Option<Located> {
     let mut items = index.iter();
     if !items.seek(key, SeqNo::MAX) {
@@ -404,6 +421,7 @@ fn seek(index: &IndexBlock, key: &[u8]) -> Option<Located> {
     Some(Located { last_key: item.end_key().clone().into(), handle: item.into_inner() })
 }
 
+/// As [`seek`], without a copy of the block's last key.
 fn seek_handle(index: &IndexBlock, key: &[u8]) -> Option<BlockHandle> {
     let mut items = index.iter();
     if !items.seek(key, SeqNo::MAX) {

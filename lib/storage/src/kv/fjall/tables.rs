@@ -1,4 +1,9 @@
-//! The SSTables of a version, with their content.
+//! The SSTables of a *version*, which is the set of tables between two flushes or merges, and the
+//! reads of their entries.
+//!
+//! A large value has only its *head* in a table, with a *pointer* to its *tail* in a value file
+//! (`separation.rs`). The *ledger* lists the value files (`value_set.rs`). An *original* is a
+//! generation that is preserved after damage (`originals.rs`).
 //!
 //! # Why lsm-tree's own reads are not used
 //! They look up the current tables each time, behind a lock that a flush or a compaction holds
@@ -40,7 +45,8 @@ const SAMPLED_FRACTION: u64 = 16;
 const SAMPLES_MIN: u64 = 256;
 /// A store is large if it has the size of so many memtables.
 const LARGE_STORE_MEMTABLES: u64 = 32;
-/// It is below `MEMTABLES_MAX`, so a writer never waits for a flush that is not due.
+/// How many times larger the memtable of a large store is. It is below `MEMTABLES_MAX`, so a writer
+/// never waits for a flush that is not due.
 const LARGE_MEMTABLE_FACTOR: u64 = 5;
 
 /// The tables of a version. They keep their files on disk.
@@ -50,7 +56,8 @@ pub struct Tables {
     /// The value files that the tables may point to, and their size.
     files: Arc<Files>,
     file_bytes: u64,
-    /// Copies from the ledger, whose lock may be held during a sync.
+    /// The dead bytes in these files. This and the next field are copies from the ledger, whose
+    /// lock may be held during a sync.
     dead_file_bytes: u64,
     is_converted: bool,
     /// The numbers of the tables, which the generation does not remove while these exist.
@@ -68,7 +75,7 @@ pub struct Tables {
 pub struct Effect {
     /// The size of the new entries without that of the replaced ones.
     pub growth: i64,
-    /// The size of the tails that lose their last pointer. Some count twice.
+    /// The size of the tails that lose their last pointer. A shared tail may count twice.
     pub released: u64,
 }
 
@@ -79,8 +86,8 @@ impl Tables {
         // is registered.
         let mut readers = generation.readers();
         let tree = generation.tree();
-        // A file is listed before a table points to it, and until none does. So the list has all
-        // files of any version that is read while it cannot change.
+        // A file is listed before a table points to it, and until none does. So the version is read
+        // under the ledger's lock, and the list then has all its files.
         let ledger = generation.values().ledger();
         let tables = tree.current_version();
         let files = Arc::clone(&ledger.files);
@@ -171,8 +178,8 @@ impl Tables {
 
     /// How many times larger than usual the memtable above them may be.
     ///
-    /// A memtable becomes a much smaller table, and a large store would merge many times as much
-    /// for each of them. An engine with little memory has to accept that.
+    /// A memtable becomes a much smaller table, and for each such table a large store rewrites many
+    /// times as much in merges. So it flushes less often, unless it may use only little memory.
     pub fn memtable_factor(&self) -> u64 {
         let usual = self.generation.table_bytes();
         let limits = self.generation.format().limits();
@@ -184,7 +191,7 @@ impl Tables {
         }
     }
 
-    /// Whether they have no large value of the format before.
+    /// Whether all large values from format 3 have been moved to value files.
     pub fn is_converted(&self) -> bool {
         self.is_converted
     }
@@ -196,6 +203,7 @@ impl Tables {
     /// Estimates from a sample what the writes of a memtable do to these tables.
     pub fn effect(&self, writes: &[Write]) -> Effect {
         let samples = (writes.len() as u64 / SAMPLED_FRACTION).clamp(SAMPLES_MIN, SAMPLES_MAX);
+        // Each sample stands for this many writes.
         let every = (writes.len() as u64).div_ceil(samples).max(1);
         let mut effect = Effect::default();
         for &Write { space, ref key, ref value } in sample(writes, every as usize) {
@@ -237,6 +245,8 @@ impl Tables {
             };
             entry.and_then(|entry| Stored::decode(entry).ok()?.tail) == Some(tail)
         };
+        // An entry of `Current` may share its tail with those of `Log` and `Past` under the tail's
+        // name. One of `Log` may share it with that of `Current` whose key it contains.
         match space {
             Space::Current => points_to_it(Space::Log, &split.name) || points_to_it(Space::Past, &split.name),
             Space::Log => points_to_it(Space::Current, &stored.head[split.current_key]),
@@ -244,7 +254,7 @@ impl Tables {
         }
     }
 
-    /// The name of the tail of an entry of `Current`, which may be only its head.
+    /// The name of the tail of an entry of `Current`. `value` may be only its head.
     pub fn tail_name(&self, key: &[u8], value: &Bytes) -> Option<TailName> {
         let layout = self.generation.format().layout()?;
         layout(Space::Current, &Bytes::copy_from_slice(key), value).map(|split| split.name)
@@ -271,6 +281,7 @@ impl Tables {
     pub fn value(&self, space: Space, key: &[u8], stored: Stored) -> Result<Bytes, KvError> {
         let pointer = stored.tail;
         let note = |error| {
+            // The next flush must not trust the places of earlier reads (`read_tails.rs`).
             self.generation.values().read_tails.take();
             self.generation.found().note_value(space, key, pointer, name_value(error, space, key))
         };
@@ -324,7 +335,7 @@ impl Tables {
     }
 
     /// Visits the entries of a space from `start` on, until `visit` returns false. Returns the key
-    /// at which it has done so.
+    /// at which it has done so, or `None` at the end of the space.
     pub fn walk(
         &self,
         space: Space,
@@ -409,6 +420,7 @@ impl Iterator for Scan {
         loop {
             match self.found.as_mut()?.advance().transpose() {
                 Some(Ok((mut key, value))) => {
+                    // Drops the number of the space.
                     key.advance(1);
                     self.last = Some(key.clone());
                     return Some(Ok((key, value)));

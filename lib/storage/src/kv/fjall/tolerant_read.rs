@@ -1,4 +1,5 @@
-//! Reads files that may be damaged: around what cannot be read, and past the page cache.
+//! Reads files that may be damaged. A part that cannot be read becomes zeros, and the read goes on
+//! behind it. A *direct* read bypasses the page cache, which may hide what the disk has lost.
 
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
@@ -13,7 +14,7 @@ pub const PIECE_BYTES: u64 = 1 << 20;
 
 /// What was read of a file.
 pub struct Content {
-    /// With zeros for what is missing or cannot be read.
+    /// The bytes, with zeros for what is missing or cannot be read.
     pub bytes: Vec<u8>,
     /// The last error of the system. If it is temporary, a later read finds data for the zeros.
     pub error: Option<io::Error>,

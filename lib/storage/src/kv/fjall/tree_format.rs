@@ -6,7 +6,8 @@
 //! tables/<n>    a table: an archive, too
 //! archive       sections, table of contents, trailer
 //! ```
-//! Numbers are little-endian. Checksums are XXH3 of 128 bits.
+//! A manifest lists the tables level by level, and within a level run by run. A *run* is a sequence
+//! of tables that do not overlap. Numbers are little-endian. Checksums are XXH3 of 128 bits.
 
 use bytes::Buf as _;
 use xxhash_rust::xxh3::xxh3_128;
@@ -73,7 +74,7 @@ pub struct ListedTable {
     pub level: u8,
     /// The checksum of the whole file.
     pub checksum: u128,
-    /// Is added to the sequence numbers in the file.
+    /// The number that is added to the sequence numbers in the file.
     pub sequence_offset: u64,
 }
 
@@ -95,7 +96,8 @@ pub fn decode_manifest(manifest: &[u8]) -> Option<Vec<ListedTable>> {
     Some(tables)
 }
 
-/// A manifest in which a table has a `new` checksum. `None` if none has had the `old` one.
+/// A copy of a manifest in which the table with the `old` checksum has the `new` one. `None` if
+/// there is no such table.
 pub fn with_checksum(manifest: &[u8], old: u128, new: u128) -> Option<Vec<u8>> {
     let at = manifest.windows(size_of::<u128>()).position(|bytes| bytes == old.to_le_bytes())?;
     Some([&manifest[..at], &new.to_le_bytes(), &manifest[at + size_of::<u128>()..]].concat())
@@ -117,6 +119,7 @@ pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
     let levels = list.try_get_u8().ok()?;
     let mut shorter = vec![levels];
     for _level in 0..levels {
+        // The place of the level's number of runs, which is counted up below.
         let runs_at = shorter.len();
         shorter.push(0);
         for _run in 0..list.try_get_u8().ok()? {
@@ -131,7 +134,8 @@ pub fn without_table(manifest: &[u8], id: u64) -> Option<Vec<u8>> {
         }
     }
 
-    // The other sections keep their offsets, and nothing reads the gap before them.
+    // The shorter list overwrites the start of the old one. So the other sections keep their
+    // offsets, and nothing reads the rest of the old list before them.
     let is_shorter = start + shorter.len() < manifest.len() - list.len();
     is_shorter.then(|| [&manifest[..start], &shorter, &manifest[start + shorter.len()..]].concat())
 }

@@ -1,8 +1,9 @@
 //! Compresses the tails of a value file with LZ4, each alone or with an earlier one as its
 //! dictionary.
 //!
-//! Kubernetes' objects resemble each other much more than their parts do. So a tail that was
-//! compressed alone becomes the *base* of the following ones. A read needs at most two tails.
+//! A *tail* is the part of a large value that is kept in a value file. Kubernetes' objects resemble
+//! each other much more than the parts of one object do. So a tail that was compressed alone
+//! becomes the *base* of the following ones. A read needs at most two tails.
 //!
 //! A base that fits badly makes every later tail longer, and a new one costs its own length once.
 //! As in the ski rental problem, the base is therefore replaced when the tails that use it would be
@@ -10,15 +11,15 @@
 
 use lz4_flex::block;
 
-/// A tail is stored compressed if that saves at least this fraction. A smaller gain is not worth
-/// the time of each read.
+/// A tail is stored compressed if that saves more than one part in this many. A smaller gain is not
+/// worth the time of each read.
 const SAVED_FRACTION_MIN: usize = 8;
 /// A shorter tail gains less than its compression and the read of a base would cost.
 const TAIL_BYTES_MIN: usize = 1 << 10;
 /// LZ4 does not look back further.
 const BASE_BYTES_MAX: usize = u16::MAX as usize;
-/// After this many tails in a row without a gain, such as encrypted ones, only one of as many is
-/// tried. It is a prime, because keys come in patterns.
+/// After this many tails in a row without a gain, such as encrypted ones, only one tail in this
+/// many is tried. It is a prime, because keys come in patterns.
 const FAILURES_MAX: usize = 7;
 
 /// How a tail is stored.
@@ -35,24 +36,25 @@ pub enum Form {
 /// Compresses the tails of one file, in their order.
 #[derive(Default)]
 pub struct Compressor {
-    /// It is empty at first.
+    /// The base, not compressed. It is empty until there is one.
     base: Vec<u8>,
     base_stored_bytes: usize,
     /// The stored bytes of the tails that use the base.
     spent_bytes: usize,
-    /// The tails since the last one that was compressed.
+    /// The number of long tails since the last one that was compressed.
     failures: usize,
     output: Vec<u8>,
 }
 
 impl Compressor {
-    /// The bytes to store. They are compressed if they are fewer than those of `tail`.
+    /// Returns the form and the bytes to store. They are compressed if they are fewer than those of
+    /// `tail`.
     pub fn compress<'a>(&'a mut self, tail: &'a [u8]) -> (Form, &'a [u8]) {
         if tail.len() < TAIL_BYTES_MIN {
             return (Form::Alone, tail);
         }
 
-        // It counts as a failure until it has gained something.
+        // The count is reset here, and set again on each path on which this tail gains nothing.
         let failures = std::mem::take(&mut self.failures) + 1;
         if failures > FAILURES_MAX && !failures.is_multiple_of(FAILURES_MAX) {
             self.failures = failures;
@@ -80,8 +82,9 @@ impl Compressor {
         }
     }
 
-    /// The length of the output, if the base is worth a second read: it must be of a similar
-    /// length, and the tail must shrink twice as much as the base did alone.
+    /// Compresses a tail with the base, and returns the length of the output if the base is worth a
+    /// second read. The base must be of a similar length, and the tail must shrink twice as much as
+    /// the base did alone. All tails that use the base must together be no longer than it.
     fn compress_with_base(&mut self, tail: &[u8]) -> Option<usize> {
         if !(self.base.len() / 2..self.base.len() * 2).contains(&tail.len()) {
             return None;

@@ -1,5 +1,9 @@
 //! A value file: the tails of large values, one after the other. It never changes once it is
 //! synced, and has no header or index, because the pointers say everything.
+//!
+//! A table has the *head* of such a value, and a *pointer* with the place and the checksum of its
+//! tail (`value_pointer.rs`). A compressed tail may need an earlier one of the file as its *base*
+//! (`value_compression.rs`). [`Folder`] reads the files, and [`Writer`] writes one.
 
 use std::{
     fs::{self, File},
@@ -30,7 +34,8 @@ use crate::kv::damage::{MISSING, UNREADABLE};
 /// The directory of a generation's value files, and the files that are open.
 pub struct Folder {
     path: PathBuf,
-    /// A file's number chooses its slot. The newest files are read most, and never share one.
+    /// The open files. A file's slot is its number modulo the limit of open files. So the newest
+    /// files, which are read most, never share one.
     open: Box<[Mutex<Option<OpenFile>>]>,
     format: Arc<Format>,
 }
@@ -73,7 +78,7 @@ impl Folder {
     }
 
     pub fn close(&self, number: u64) {
-        // It may have been opened before the limits were set.
+        // The slot depends on the limits, and the file may have been opened before they were set.
         for limits in [Limits::DEFAULT, self.format.limits()] {
             self.slot(number, limits).take_if(|open| open.number == number);
         }
@@ -85,8 +90,9 @@ impl Folder {
         remove_file(&self.file_path(number), proof)
     }
 
-    /// Whether a file is here, or can be linked from an original now. An excision leaves out the
-    /// files that are missing or unreadable at that moment.
+    /// Whether a file is here, or can be linked from a preserved generation (`originals.rs`), which
+    /// this then does. An excision leaves out the files that are missing or unreadable while it
+    /// runs.
     pub fn has_or_links(&self, number: u64) -> bool {
         self.file_path(number).symlink_metadata().is_ok() || self.link_from_original(number)
     }
@@ -106,6 +112,8 @@ impl Folder {
         file.sync_data()
     }
 
+    /// Reads a tail from the file `number`, and appends it to `out`, decompressed. `base` is empty
+    /// if it has none.
     fn append_tail(
         &self,
         number: u64,
@@ -137,7 +145,7 @@ impl Folder {
             Err(error) if is_unreadable(&error) => format!("{UNREADABLE}: {error}"),
             Err(error) => return Err(failed("reading", &self.file_path(number))(error)),
         };
-        // The file may be put back, or its handle may be stale.
+        // The next read opens the file anew: it may be put back, or its handle may be stale.
         self.close(number);
         Err(self.damage(number, extent, &evidence))
     }
@@ -191,9 +199,9 @@ pub fn is_plain_copy(extent: &Extent, tail: &[u8]) -> bool {
 pub struct Writer<'f> {
     folder: &'f Folder,
     number: u64,
-    /// It is created with its first piece.
+    /// `None` until the first piece is written.
     file: Option<File>,
-    /// What follows the `written` bytes.
+    /// The bytes that are not in the file yet. They follow the `written` ones.
     piece: Vec<u8>,
     written: u64,
     /// The number of tails so far.
@@ -267,7 +275,7 @@ impl<'f> Writer<'f> {
             none => none.insert(File::create_new(&path).map_err(failed("creating", &path))?),
         };
         file.write_all(&self.piece).map_err(failed("writing", &path))?;
-        // Without it the sync only takes longer.
+        // This starts the writeback early. If it fails, the sync only takes longer.
         let _ = begin_writing_range(file, self.written, self.piece.len() as u64);
         self.written += self.piece.len() as u64;
         self.piece.clear();

@@ -1,4 +1,5 @@
-//! The form that an entry has in a table when its tail is in a value file.
+//! The form that an entry has in a table when its value is divided (`separation.rs`): the short
+//! *head* stays in the table, with a *pointer* to the *tail* in a value file.
 //!
 //! ```text
 //! ff 00 value                            a whole value that begins with ff
@@ -13,7 +14,8 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::{Head, KvError};
 
-/// The highest byte, so the highest first byte of some values shows whether any begins with it.
+/// The first byte of a pointer or an escaped value. The store begins none of its own values with it
+/// (see `Layout`), so those of format 3 need no escape.
 const TAG: u8 = u8::MAX;
 const ESCAPED: u8 = 0;
 const SEPARATED: u8 = 1;

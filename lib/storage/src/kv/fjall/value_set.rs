@@ -7,6 +7,10 @@
 //! ```text
 //! ledger = converted (1) · released bytes (8) · dead bytes (8) · { file (8) · its bytes (8) }
 //! ```
+//!
+//! A *pointer* is the part of a table's entry that names a value's place in a value file. A *scan*
+//! is the collector's search for the files that still have pointers (`liveness.rs`). A file without
+//! any passes from `files` through `unlisted` to `obsolete`, and is then removed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +37,8 @@ pub const VALUES: &str = "values";
 const LEDGER_HEAD_BYTES: usize = 17;
 const LEDGER_FILE_BYTES: usize = 16;
 
-/// The length of each file, by its number. A file stays on disk while a clone of its length exists.
+/// The length of each file, by its number. The `Arc` counts the file's users: it stays on disk
+/// while a snapshot's list has a clone.
 pub type Files = BTreeMap<u64, Arc<u64>>;
 
 /// The value files of a generation.
@@ -43,12 +48,12 @@ pub struct ValueSet {
     ledger: Mutex<Ledger>,
 }
 
-/// What the next flush records. Only the thread that flushes changes it.
+/// The ledger in memory, as the next flush will record it. Only the thread that flushes changes it.
 #[derive(Default)]
 pub struct Ledger {
     /// Every file that the newest tables may point to.
     pub files: Arc<Files>,
-    /// Whether the tables have no large value of the format before.
+    /// Whether all large values from format 3 have been moved from the tables to value files.
     pub is_converted: bool,
     /// An estimate of the bytes that have lost their last pointer since the last scan.
     pub released_bytes: u64,
@@ -69,13 +74,13 @@ pub struct Ledger {
 /// A file of a flush that has failed.
 struct FailedFile {
     number: u64,
-    /// The newest entry of the tree before that flush.
+    /// The sequence number of the tree's newest entry before that flush.
     newest_before: Option<SeqNo>,
 }
 
 impl ValueSet {
-    /// Changes nothing. A listed file that is missing or too short costs only its values, when they
-    /// are read.
+    /// Opens the set with the `encoded` ledger, if the tree has one, and changes no file. A listed
+    /// file that is missing or too short costs only its values, when they are read.
     pub fn open(generation: &Path, encoded: Option<&[u8]>, format: &Arc<Format>) -> Result<Self, KvError> {
         let folder = Folder::new(generation.join(VALUES), format);
         let unknown = || damaged(generation, "expected a list of value files, found other bytes");
@@ -95,7 +100,7 @@ impl ValueSet {
         for number in numbers_in(self.folder.path())? {
             ledger.next_number = ledger.next_number.max(number.saturating_add(1));
             if !listed.contains(&number) {
-                // A damaged file may resist, and only takes room.
+                // The removal of a damaged file may fail, but it then only takes room.
                 let _ = self.folder.remove(number, Proof::NotListed(&listed));
             }
         }
@@ -114,7 +119,8 @@ impl ValueSet {
         Ok(())
     }
 
-    /// Its holder may wait for a sync of the tree, so only background work takes the lock.
+    /// Locks the ledger. Its holder may wait for a sync of the tree, so only background work takes
+    /// the lock.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -151,7 +157,8 @@ impl ValueSet {
         };
         for number in &numbers {
             let removed = self.folder.remove(*number, Proof::NotListed(&listed));
-            // A damaged file that resists must not keep the others. The next opening tries again.
+            // A file that cannot be removed is forgotten, so that it does not hold up the others.
+            // The next opening tries again.
             self.ledger().obsolete.remove(number);
             removed.map_err(failed("removing", &self.folder.file_path(*number)))?;
         }
@@ -165,13 +172,15 @@ impl Ledger {
         Arc::make_mut(&mut self.files).insert(number, Arc::new(bytes));
     }
 
-    /// Notes that the flush with this file has failed, on top of the entry `newest`.
+    /// Notes that the flush with this file has failed. `newest` is the sequence number of the
+    /// tree's newest entry before it.
     pub fn note_failure(&mut self, number: u64, newest: Option<SeqNo>) {
         self.failed.push(FailedFile { number, newest_before: newest });
     }
 
-    /// Takes back the files of the flushes that have failed on top of `newest`, which must still be
-    /// the newest entry after a crash. No durable ledger has listed them then.
+    /// Takes back the files of the flushes that have failed while `newest` was the newest sequence
+    /// number. The caller must know that it still is, even after a crash. No durable ledger has
+    /// listed these files then.
     pub fn discard_failed(&mut self, newest: Option<SeqNo>) {
         for file in self.failed.extract_if(.., |file| file.newest_before == newest) {
             self.obsolete.extend(Arc::make_mut(&mut self.files).remove_entry(&file.number));

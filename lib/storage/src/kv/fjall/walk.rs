@@ -1,8 +1,8 @@
 //! Reads the entries of all tables in order, for the collector and the scrubber.
 //!
-//! They visit millions of entries and keep hardly any. A scan allocates each key, and displaces the
-//! blocks that clients need from the cache. A walk merges the entries in their blocks, and reads
-//! many blocks at once.
+//! They visit millions of entries and keep hardly any. An ordinary scan (`merged_scan.rs`)
+//! allocates each key, and displaces the blocks that clients need from the cache. A walk merges the
+//! entries in their blocks, and reads many blocks at once.
 
 use std::{io, ops::Range, os::unix::fs::FileExt as _, sync::Arc};
 
@@ -27,7 +27,8 @@ const PIECE_BYTES: u64 = 64 << 10;
 /// A forward scan of a span. It must not be used after an error.
 pub struct Walk<'t> {
     runs: Vec<Run<'t>>,
-    /// The runs that have entries left, by their keys, and then from the newest to the oldest.
+    /// The indexes of the runs that have entries left, in the order of their keys, and then from
+    /// the newest to the oldest.
     order: Vec<usize>,
     /// The last key that was returned, or found deleted.
     pub key: Vec<u8>,
@@ -43,14 +44,16 @@ struct Run<'t> {
     table: Option<&'t TableReader>,
     /// The table's blocks that are not read yet.
     unread: Vec<BlockHandle>,
-    /// Those that are read, but not decoded.
+    /// The bytes of the blocks that are read, but not decoded.
     piece: Bytes,
     /// The offset of `piece` in the table.
     offset: u64,
+    /// The decoded block, whose remaining entries are `items`.
     block: Bytes,
     items: std::vec::IntoIter<DataBlockParsedItem>,
+    /// The key of the present entry.
     key: Vec<u8>,
-    /// The place in the block; `None` for a tombstone.
+    /// The place of its value in the block; `None` for a tombstone.
     value: Option<Range<usize>>,
 }
 
@@ -77,6 +80,7 @@ impl<'t> Walk<'t> {
     pub fn advance(&mut self) -> Result<Option<Bytes>> {
         while let Some(&first) = self.order.first() {
             let run = &mut self.runs[first];
+            // A run at the last key has been returned already, or has an older entry.
             if run.key != self.key {
                 self.key.clone_from(&run.key);
                 if let Some(place) = run.value.clone() {
@@ -87,7 +91,8 @@ impl<'t> Walk<'t> {
                 self.order.remove(0);
                 continue;
             }
-            // One run has most entries, so it usually stays in front.
+            // The run is moved to its new rank. One run has most entries, so it usually stays in
+            // front.
             let rank = |run: usize| (&self.runs[run].key, run);
             let passed = self.order[1..].iter().take_while(|other| rank(**other) < rank(first)).count();
             self.order[..=passed].rotate_left(1);
@@ -159,6 +164,7 @@ impl Run<'_> {
 /// The blocks that have keys from `start` on. The table must have such a key.
 fn data_blocks(table: &TableReader, start: &[u8]) -> Result<Vec<BlockHandle>> {
     let regions = &table.table.regions;
+    // The top index leads to the blocks, or in a partitioned table to further indexes.
     let mut blocks = vec![regions.tli];
     let index_levels = if regions.index.is_some() { 2 } else { 1 };
     for _ in 0..index_levels {
@@ -167,6 +173,7 @@ fn data_blocks(table: &TableReader, start: &[u8]) -> Result<Vec<BlockHandle>> {
     Ok(blocks)
 }
 
+/// The blocks with keys from `start` on to which these blocks of the index lead.
 fn children(table: &TableReader, indexes: &[BlockHandle], start: &[u8]) -> Result<Vec<BlockHandle>> {
     let mut blocks = Vec::new();
     let mut is_complete = false;
@@ -177,7 +184,8 @@ fn children(table: &TableReader, indexes: &[BlockHandle], start: &[u8]) -> Resul
             is_complete = item.compare_key(table.last_key(), index.as_slice()).is_eq();
         }
     }
-    // The collector would take the values of missing entries for dead.
+    // The index must reach the table's last key, or the collector would take the values of the
+    // missing entries for dead.
     if is_complete {
         Ok(blocks)
     } else {
