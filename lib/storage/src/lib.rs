@@ -1,5 +1,5 @@
-//! A node's durable state: the write-ahead log and the multi-version store. Knows bytes and
-//! revisions, nothing of consensus.
+//! A node's durable state: the write-ahead log and the multi-version store. The crate knows bytes
+//! and revisions, and nothing of consensus.
 
 mod arena;
 #[cfg(feature = "disk")]

@@ -1,5 +1,9 @@
 //! Heads and tails of values. An engine may keep the tail of a long value apart from its key, and
 //! readers that need only the head do not pay for the tail.
+//!
+//! In the store, the tail is a user's value, and the head is all that precedes it in the entry,
+//! such as its revisions and its lease. The engine does not know the format of entries, so its
+//! owner, the store, gives it a [`Layout`] that finds the boundary.
 
 use std::ops::Range;
 
@@ -23,11 +27,14 @@ impl From<Bytes> for Head {
     }
 }
 
-/// Says where an entry of `Log`, `Current` or `Past` may be divided. It gives the same answer for
-/// the head alone. An owner with a layout has written no value there that begins with the byte 255.
+/// A function that says where an entry of `Log`, `Current` or `Past` may be divided; `None` if it
+/// has no tail. It gives the same answer for the head alone. An owner with a layout has written no
+/// value in these spaces that begins with the byte 255, with which the engine on disk marks an
+/// entry whose tail is elsewhere.
 pub type Layout = fn(Space, key: &Bytes, value: &Bytes) -> Option<Split>;
 
-/// Entries with one name probably have the same tail. It is the key of the one in `Log`.
+/// The name of a tail. Entries with one name probably have the same tail, so an engine can keep one
+/// copy for all of them. The name is the key that such an entry has in `Log`.
 pub type TailName = [u8; 12];
 
 /// The place where a value may be divided.
@@ -36,7 +43,8 @@ pub struct Split {
     /// The length of the head.
     pub(crate) head_bytes: usize,
     pub(crate) name: TailName,
-    /// The place in the head of an entry of `Log` that has its key of `Current`.
+    /// For an entry of `Log`, the bytes of its head that are the user key, which is its key in
+    /// `Current`. The range is empty for the other spaces.
     pub(crate) current_key: Range<usize>,
 }
 

@@ -5,6 +5,10 @@
 //! [`MemoryKv::crash`] returns to that state and applies a prefix of the batches again. These are
 //! exactly the crashes that the contract of [`super::Kv`] allows: some suffix of the batches is
 //! lost, but no batch is torn or reordered.
+//!
+//! Tests can also plant damage (`memory_faults.rs`). The store then has the engine *excise* the
+//! damaged blocks, which removes their entries, and the engine may keep its former content as an
+//! *original*.
 
 use std::collections::VecDeque;
 
@@ -24,12 +28,14 @@ pub struct MemoryKv {
     live: MemorySnapshot,
     /// What a crash returns to.
     persisted: MemorySnapshot,
-    /// Written since, oldest first.
+    /// The batches that were written since `persisted`, oldest first.
     pending: VecDeque<Batch>,
+    /// Tells where the user's value begins in an entry. It is needed only to damage such a value.
     layout: Option<Layout>,
-    /// From the newest to the oldest. Only a fault that may pass begins this list.
+    /// The content before each excision, from the newest to the oldest. The first is kept only if
+    /// some fault may pass. From then on every excision adds one.
     originals: VecDeque<MemorySnapshot>,
-    /// Whether they go with the next persist.
+    /// Whether the next persist drops the originals.
     are_originals_released: bool,
 }
 
@@ -57,8 +63,8 @@ impl MemoryKv {
         self.pending.clear();
     }
 
-    /// Simulates a flipped bit in the value of an entry, which a flush has written. Returns whether
-    /// the entry has a value of a user.
+    /// Simulates a flipped bit in the user's value of an entry. Everything written so far counts as
+    /// durable afterwards. Returns `false`, and does nothing, if the entry has no such value.
     #[doc(hidden)]
     pub fn damage_value(&mut self, space: Space, key: &Bytes) -> bool {
         let Some(fault) = self.value_fault(space, key) else { return false };
@@ -75,6 +81,7 @@ impl MemoryKv {
         }
     }
 
+    /// The fault that hides the user's value in an entry; `None` if there is none, or it is empty.
     fn value_fault(&self, space: Space, key: &Bytes) -> Option<Fault> {
         let value = self.live.spaces[space as usize].get(key)?;
         let layout = self.layout?;
@@ -85,7 +92,8 @@ impl MemoryKv {
         Some(Fault::value(space, key.clone(), split.head_bytes))
     }
 
-    /// Simulates the loss of the block that has the entries of a span, which a flush has written.
+    /// Simulates the loss of the block that has the entries of a span. Everything written so far
+    /// counts as durable afterwards.
     #[doc(hidden)]
     pub fn damage_block(&mut self, space: Space, span: Span) {
         self.add_fault(Fault::block(space, span));
@@ -99,7 +107,7 @@ impl MemoryKv {
         self.add_fault(fault);
     }
 
-    /// Makes those blocks and values readable again, also in the originals.
+    /// Makes the unreadable blocks and values readable again, also in the originals.
     #[doc(hidden)]
     pub fn end_read_errors(&mut self) {
         for content in [&mut self.live, &mut self.persisted].into_iter().chain(&mut self.originals) {
@@ -122,7 +130,7 @@ impl MemoryKv {
         !self.live.faults.is_empty()
     }
 
-    /// The content as it would be without that damage.
+    /// The content as it would be without any damage.
     #[doc(hidden)]
     pub fn without_faults(&self) -> MemorySnapshot {
         MemorySnapshot { spaces: self.live.spaces.clone(), faults: Vec::new() }
@@ -130,6 +138,7 @@ impl MemoryKv {
 
     fn add_fault(&mut self, fault: Fault) {
         self.live.faults.push(fault);
+        // Only what is on a disk can be damaged, so no crash may lose the entries or the fault.
         self.persisted = self.live.clone();
         self.pending.clear();
     }
@@ -159,6 +168,7 @@ impl Kv for MemoryKv {
         Ok(())
     }
 
+    /// This engine persists at once, so it needs no other sequence number than 0.
     fn begin_persist(&mut self) -> Result<u64, KvError> {
         self.persist()?;
         Ok(0)
@@ -188,6 +198,7 @@ impl Kv for MemoryKv {
 
     fn take_findings(&mut self) -> Findings {
         let (values, blocks): (Vec<_>, Vec<_>) = self.live.faults.iter().partition(|fault| fault.is_value());
+        // A damaged value is reported once each time it is met, a damaged block until its excision.
         let values = values.into_iter().filter(|fault| fault.take_found());
         Findings {
             values: values.map(|fault| (fault.space, fault.span.start.clone())).collect(),
@@ -230,6 +241,7 @@ impl Kv for MemoryKv {
     }
 
     fn next_block(original: &MemorySnapshot, space: Space, key: &[u8]) -> Option<Bytes> {
+        // There are no real blocks here. The bounds of the faults stand in for their boundaries.
         let spans = original.faults.iter().filter(|fault| fault.space == space).map(|fault| &fault.span);
         let bounds = spans.flat_map(|span| span.end.iter().chain([&span.start]));
         bounds.filter(|bound| ***bound > *key).min().cloned()
@@ -282,6 +294,7 @@ impl MemorySnapshot {
         }
     }
 
+    /// Writes an entry, or removes it for `None`.
     pub(crate) fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
         // A new entry replaces a damaged value, but only hides a part of a damaged block.
         self.faults.retain(|fault| fault.is_block() || !fault.hits(space, &key));
@@ -294,6 +307,7 @@ impl MemorySnapshot {
         }
     }
 
+    /// The head of an entry. It is the whole `value`, unless a fault hides the end of that.
     fn head(&self, space: Space, key: &[u8], value: Bytes) -> Head {
         let mut hits = self.faults.iter().filter(|fault| fault.hits(space, key));
         let length = hits.find_map(|fault| fault.head_bytes).unwrap_or(value.len());
@@ -307,6 +321,8 @@ impl MemorySnapshot {
         mut span: Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<Entry, KvError>> {
+        // Each damaged block in the span shortens it, so the last one is the first on the scan's
+        // way.
         let mut met = None;
         for fault in self.faults.iter().filter(|fault| fault.space == space && fault.is_block()) {
             if !span.is_empty() && fault.span.overlaps(&span) {

@@ -1,4 +1,9 @@
-//! Damage in the engine in memory, as the engine on disk shows it to its readers.
+//! Simulated damage for the engine in memory (`memory.rs`). Its readers get the errors that a
+//! damaged file would cause in the engine on disk.
+//!
+//! The data itself stays intact, and each read is compared with a list of faults. A damaged *block*
+//! hides all entries of a span. A damaged *value* hides only the end of one entry, whose beginning,
+//! the *head*, can still be read.
 
 use std::sync::{
     Arc,
@@ -20,11 +25,13 @@ pub(super) struct Fault {
     pub span: Span,
     /// The length of the head that can still be read; `None` for a block.
     pub head_bytes: Option<usize>,
-    /// Whether it is an error of reading, which may pass.
+    /// Whether it is a read error, which may end by itself, and not a wrong checksum.
     pub may_pass: bool,
-    /// The keys that were written since, and so are in other blocks.
+    /// The keys of the span that were written since the fault began. On disk they would be in other
+    /// blocks, so the fault spares them. The tree serves as a set.
     pub newer: Tree<Option<Bytes>>,
-    /// Snapshots share it, so that the engine learns what their readers have met.
+    /// Whether a reader has met the fault. Snapshots share the flag, so that the engine learns what
+    /// their readers have met.
     is_found: Arc<AtomicBool>,
 }
 

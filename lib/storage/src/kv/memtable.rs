@@ -1,4 +1,5 @@
-//! The memtable: changes in memory, above the tables on disk.
+//! The memtable of the engine on disk (`fjall/`): the changes that are in memory, and hide the
+//! entries of their keys in the tables.
 
 use bytes::Bytes;
 
@@ -7,13 +8,15 @@ use super::{Batch, Direction, Space, Span, Write, tree::Tree};
 /// Estimated memory of an entry beside its key and value: its place in a half-filled node, and two
 /// allocations.
 const ENTRY_BYTES: u64 = 128;
-/// Its fraction in 64 bits. The multiples spread evenly, and have no period.
+/// The fractional part of the golden ratio, in 64 bits. Its wrapping multiples spread evenly, and
+/// have no period.
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The last change of each key. A clone costs a few reference counts and does not see later
 /// changes.
 #[derive(Clone, Debug, Default)]
 pub struct Memtable {
+    /// One tree for each space. The value `None` is a removal, which has to hide older entries.
     spaces: [Tree<Option<Bytes>>; Space::COUNT],
 }
 
@@ -71,9 +74,11 @@ impl Memtable {
     }
 }
 
-/// One of each `step` writes. Its place among them varies, because keys come in patterns.
+/// Picks one write from each group of `step` neighbours. Its place in the group varies, because
+/// keys come in patterns. A short last group may give none.
 pub fn sample(writes: &[Write], step: usize) -> impl Iterator<Item = &Write> {
-    // Otherwise the lowest key would be in every sample.
+    // The groups are numbered from the count of writes on. Number 0 always picks the first place,
+    // so the lowest key would otherwise be in every sample.
     let groups = writes.chunks(step).zip(writes.len() as u64..);
     groups.filter_map(move |(group, number)| {
         // A fraction of 2^32, which is scaled to the size of a group.

@@ -1,4 +1,5 @@
-//! Merges changes with the content beneath them.
+//! Merges a scan of changes with a scan of the older content beneath them, so that a reader sees
+//! one ordered map.
 
 use std::{cmp::Ordering, iter::Peekable};
 
@@ -7,7 +8,8 @@ use bytes::Bytes;
 use super::{Direction, KvError};
 
 /// The entries of `base` with `changes` applied: a change replaces the entry of its key, and `None`
-/// removes it. Both must be in the order of `direction`. Ignore what follows an error of `base`.
+/// removes it. Both must be in the order of `direction`. The caller must ignore whatever follows an
+/// error of `base`.
 pub fn merged<B, C, V>(
     base: B,
     changes: C,
@@ -51,6 +53,7 @@ where
             if order == Ordering::Equal {
                 self.base.next();
             }
+            // A removal yields nothing, and the loop goes on to the next key.
             if let Some((key, Some(value))) = self.changes.next() {
                 return Some(Ok((key, value)));
             }

@@ -19,6 +19,12 @@
 //!
 //! # Left out
 //! Concurrent writers (one thread applies), transactions across batches, expiring keys.
+//!
+//! # Damage
+//! The methods of [`Kv`] that are hidden from the documentation let the store survive damaged
+//! files. The engine reports what it has found, and *excises* lost blocks, that is, cuts them out.
+//! The spans that may then lack entries are the store's *gaps*. The content from before an excision
+//! may be kept as an *original*.
 
 mod count_cache;
 mod damage;
@@ -70,26 +76,27 @@ pub const ENGINE_KEY_BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// A separate set of keys in an engine.
 ///
-/// Engines store the spaces in this order. The log comes first: new entries are at its end, so
-/// merges leave most of the log alone.
+/// Engines store the spaces in this order. `Log`, the store's history of changes, comes first: new
+/// entries are at its end, so merges leave most of the log alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Space {
-    /// Revision to the change, with the version that it wrote.
+    /// Maps a revision to the change, with the version that it wrote.
     Log = 0,
-    /// User key to its newest version.
+    /// Maps a user key to its newest version.
     Current = 1,
-    /// Revision to a superseded version that the log does not have.
+    /// Maps a revision to a superseded version that `Log` does not have.
     Past = 2,
-    /// User key and revision to a pointer to the version before, for some changes.
+    /// Maps a user key and a revision to a pointer to the version before. Only some changes have
+    /// such an entry, which shortens the search for an old version.
     Milestone = 3,
-    /// Lease to its time to live.
+    /// Maps a lease to its time to live.
     Lease = 4,
-    /// Lease and user key: the attachments.
+    /// The *attachments* of keys to leases. Each is a lease and a user key, without a value.
     LeaseKey = 5,
-    /// The store's own state, and entries of its owner by name.
+    /// The store's own state, and the named entries of its *owner*, the code that uses the store.
     Meta = 6,
-    /// The first user key of a block to the number of keys in the block.
+    /// Maps the first of a run of neighbouring user keys to the number of keys in that run.
     Count = 7,
 }
 
@@ -161,6 +168,7 @@ impl Span {
 
     /// A span with short bounds that has the same keys of up to `key_bytes_max` bytes.
     pub fn shortened(&self, key_bytes_max: usize) -> Self {
+        // A bound that is cut to one byte more than any key compares with each key as before.
         let cut = |bound: &Bytes| bound.slice(..bound.len().min(key_bytes_max.saturating_add(1)));
         Self { start: cut(&self.start), end: self.end.as_ref().map(cut) }
     }
@@ -177,6 +185,7 @@ impl Span {
 
     /// The keys that are in both spans.
     pub fn intersection(&self, other: &Self) -> Self {
+        // The lower of the ends that exist; `None` if neither span has one.
         let end = self.end.iter().chain(&other.end).min().cloned();
         Self { start: (&self.start).max(&other.start).clone(), end }
     }
@@ -290,8 +299,8 @@ pub trait Reader {
         Ok(self.get(space, key)?.map(Head::from))
     }
 
-    /// The entries of `span` in order. They are read as the iterator advances. It ends after the
-    /// first error.
+    /// The entries of `span` in order. They are read as the iterator advances. The caller must stop
+    /// at the first error.
     fn scan(
         &self,
         space: Space,
@@ -388,8 +397,9 @@ pub trait Kv: Reader + Sized {
     }
 
     /// As [`Kv::excise`], but keeps an original even if no block is lost. The original keeps the
-    /// values that cannot be read now, whatever becomes of their entries. Returns whether there is
-    /// room for one. If so, an attempt may still have failed, and can be repeated.
+    /// values that cannot be read now, whatever becomes of their entries. Returns `false` if there
+    /// is no room for an original. After `true` the attempt may still have failed, and can be
+    /// repeated.
     #[doc(hidden)]
     fn keep_original(&mut self, _record: RecordLoss<'_>) -> Result<bool, KvError> {
         Ok(false)
@@ -415,8 +425,8 @@ pub trait Kv: Reader + Sized {
         None
     }
 
-    /// Gives up the originals, once everything written so far is durable. That must have closed all
-    /// gaps which they could fill.
+    /// Gives up the originals, once everything written so far is durable. These writes must have
+    /// closed all gaps that the originals could fill.
     #[doc(hidden)]
     fn release_originals(&mut self) {}
 }

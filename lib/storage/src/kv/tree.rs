@@ -11,10 +11,10 @@
 //! reference count of each of its items, and each may be a cache miss. So nodes are small, and an
 //! entry is a single item.
 //!
-//! A search compares numbers that are in the node itself. For each item these are the eight bytes
-//! after the prefix that all keys of the node share. The prefix is in the node too, unless it is
-//! long. Only if these bytes are equal, the search reads the keys, which are elsewhere in memory;
-//! on the way down it rarely has to.
+//! A search compares numbers that are in the node itself. Each item has one, its *head*: the eight
+//! bytes of its key after the prefix that all keys of the node share. The prefix is in the node
+//! too, unless it is long. Only if these bytes are equal, the search reads the keys, which are
+//! elsewhere in memory; on the way down it rarely has to.
 //!
 //! # Cost
 //! About 110 bytes an entry beside its key and value. Full nodes are split. Nodes that shrink are
@@ -52,7 +52,7 @@ impl TreeValue for Option<Bytes> {
     }
 }
 
-/// The map. An empty one only has a root.
+/// The map from keys to `V`. An empty one consists of a leaf without entries.
 #[derive(Clone, Debug)]
 pub struct Tree<V> {
     root: Arc<Node<V>>,
@@ -148,6 +148,7 @@ pub struct Scan<V> {
     path: Vec<Visit<V>>,
 }
 
+/// A node on the path of a scan, and how far the scan has come in it.
 struct Visit<V> {
     node: Arc<Node<V>>,
     /// The indexes of its items that are not read yet.
@@ -194,10 +195,13 @@ impl<V: TreeValue> Iterator for Scan<V> {
 }
 
 impl<V> Scan<V> {
-    /// Enters a node, in which the span may begin or end.
+    /// Enters a node. `has_start` and `has_end` say whether that bound of the span may lie within
+    /// it, and so has to be searched for.
     fn descend(&mut self, node: Arc<Node<V>>, has_start: bool, has_end: bool) {
         let start = if has_start { Some(&self.span.start) } else { None };
         let end = if has_end { self.span.end.as_ref() } else { None };
+        // `beyond` is the first index that is not read. In a branch, the child in which the span
+        // ends may still have keys before that end.
         let (edges, beyond) = match &node.items {
             Items::Leaf(entries) => {
                 let place = |key: &Bytes| entries.below(key, false);
@@ -233,7 +237,9 @@ struct Entry<V> {
     value: V,
 }
 
+/// The result of an insertion into a subtree.
 struct Inserted<V> {
+    /// The entry that the key had before, if there was one.
     replaced: Option<Arc<Entry<V>>>,
     /// The right half, if the node had to be split.
     split: Option<Arc<Node<V>>>,
@@ -253,7 +259,8 @@ impl<V: TreeValue> Node<V> {
     }
 
     fn insert(&mut self, entry: Entry<V>) -> Inserted<V> {
-        // The bound is elsewhere in memory, so only a key before all items is compared with it.
+        // A new lowest key must lower `low`. Its bytes are elsewhere in memory, so only a key that
+        // is before all items is compared with it.
         match &mut self.items {
             Items::Leaf(entries) => match entries.find(&entry.key) {
                 Ok(index) => {
@@ -278,6 +285,7 @@ impl<V: TreeValue> Node<V> {
                 }
 
                 let mut inserted = Arc::make_mut(&mut children.items[index].content).insert(entry);
+                // The first child's `low`, which is its key in this row, has just fallen.
                 if is_lower {
                     children.update_prefix();
                 }
@@ -312,6 +320,7 @@ impl<V: TreeValue> Node<V> {
     }
 }
 
+/// The content of an item, with the key by which its row orders it.
 trait Keyed {
     fn key(&self) -> &[u8];
 }
@@ -331,7 +340,7 @@ impl<V> Keyed for Node<V> {
 /// An entry of a leaf, or a child of a branch.
 #[derive(Debug)]
 struct Item<T> {
-    /// Eight bytes of its key, from behind the prefix that all keys of the row share.
+    /// The eight bytes of its key after the prefix that all keys of the row share ([`head`]).
     head: u64,
     content: Arc<T>,
 }
@@ -392,6 +401,7 @@ impl<T: Keyed> Row<T> {
         }
 
         let wanted = head(key, self.shared);
+        // The items with a lower head are below `key`, whatever the rest of their keys.
         let certain = self.items.partition_point(|item| item.head < wanted);
         // Only the keys with the same eight bytes are read.
         let is_below = |item: &&Item<T>| {
@@ -403,8 +413,9 @@ impl<T: Keyed> Row<T> {
         certain + self.items[certain..].iter().take_while(is_below).count()
     }
 
-    /// Compares `key` with the shared prefix.
+    /// Compares `key` with the shared prefix; `Equal` if it begins with that prefix.
     fn compare_prefix(&self, key: &[u8]) -> Ordering {
+        // The `near` bytes of the prefix are in the row. Any further ones are read from a key.
         let near = self.shared.min(PREFIX_BYTES);
         let order = key[..near.min(key.len())].cmp(&self.prefix[..near]);
         match self.items.first() {
@@ -439,8 +450,9 @@ impl<T: Keyed> Row<T> {
         }
     }
 
-    /// Splits the row if it is too full, and returns the right part. A row that grew at its end is
-    /// split there, so that ascending keys leave full nodes; others are split in the middle.
+    /// Splits the row if it is too full after an insertion at the index `grown_at`, and returns the
+    /// right part. A row that grew at its end is split there, so that ascending keys leave full
+    /// nodes; others are split in the middle.
     fn split(&mut self, grown_at: usize) -> Option<Self> {
         let items = self.len();
         if items <= NODE_ITEMS_MAX {
@@ -470,6 +482,7 @@ impl<T: Keyed> Row<T> {
         }
     }
 
+    /// Sets `shared` and `prefix`, and leaves the heads of the items as they are.
     fn find_prefix(&mut self) {
         let Some(first) = self.items.first() else { return };
         let first = first.content.key();
@@ -485,7 +498,7 @@ impl<T: Keyed> Row<T> {
 /// bytes are zeros.
 fn head(key: &[u8], shared: usize) -> u64 {
     let rest = key.get(shared..).unwrap_or_default();
-    // A copy of a varying length would be a call, in every node on the way down.
+    // Copying a slice of a varying length would call `memcpy`, in every node on the way down.
     let padded = || std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0));
     u64::from_be_bytes(rest.first_chunk().copied().unwrap_or_else(padded))
 }
