@@ -1,9 +1,15 @@
 //! Records what an operation has done without data that is damaged.
 //!
-//! The last copy lets a put or a deletion pass a gap. Lost keys then end without an event, so the
-//! history of that gap's keys is *broken* at this revision. Whoever follows the history has to
-//! learn that: to watches, standbys and backups it counts as compacted up to the next revision. A
-//! gap among the milestones records the break, and ends with the compaction that passes it.
+//! A *gap* is a span in which entries may be missing. The last copy ([`Tolerance::LastCopy`]) lets
+//! a put or a deletion *pass* a gap, that is, change keys there as if none were missing. Lost keys
+//! then end without an event, so the history of that gap's keys is *broken* at this revision.
+//! Whoever follows the history has to learn that: to watches, standbys and backups it counts as
+//! compacted up to the next revision. The break is recorded as a gap in `Milestone`, the index into
+//! the history of each key. That gap cannot be closed before a compaction has passed the break.
+//!
+//! An operation may also supersede a version whose damaged value it has left *unread*, so that the
+//! history lacks it. It notes both kinds of concession in the overlay while it runs, and
+//! [`Store::settle_concessions`] acts on them afterwards.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +54,8 @@ impl<K: Kv> Store<K> {
         std::mem::take(&mut self.broken_history)
     }
 
-    /// The spans in which keys may be missing, unless other damage can make an operation fail too.
+    /// The spans in which keys may be missing. `None` if there are none, or if other damage can
+    /// make an operation fail too.
     #[doc(hidden)]
     pub fn only_lost_keys(&self) -> Option<Vec<Span>> {
         let lost = Vec::from_iter(self.overlay.gaps.of(Space::Current).map(|gap| gap.span.clone()));
@@ -68,6 +75,7 @@ impl<K: Kv> Store<K> {
         }
 
         let span = Span::of_key(key);
+        // A large deletion that covers the key may still be under way.
         let awaits_sweep = self.overlay.tombstones.first_overlapping(&span, 0).is_some();
         // Deletions are recorded only beside an original, and each further one begins a new list.
         let may_lack_records = self.overlay.engine.originals() != 1;
@@ -81,22 +89,25 @@ impl<K: Kv> Store<K> {
         self.overlay.tolerance
     }
 
-    /// The revision of an operation on a whole keyspace whose changes have `revision`. One that
-    /// gives up lost keys always takes a revision, so that watches can tell before from after.
+    /// The store's revision after an operation in an undivided keyspace. `revision` is the one that
+    /// its changes alone would give. An operation that gives up lost keys always takes a revision,
+    /// so that watches can tell before from after.
     ///
     /// # Errors
     /// Damage, if the operation may not have taken a revision when it was first applied.
     pub(super) fn revision_with_concessions(&self, revision: Revision) -> Result<Revision, StoreError> {
         let Some(passed) = self.overlay.concessions.passed.first() else { return Ok(revision) };
         let has_changes = revision > self.state.revision;
+        // The operation may have found no key to change, while nothing says whether it found one at
+        // first. The span was passed, so the check then fails with the gap's error.
         if !has_changes && self.overlay.first_outcome == FirstOutcome::Unknown {
             self.overlay.gaps.check(Space::Current, passed)?;
         }
         Ok(self.state.revision + 1)
     }
 
-    /// Records what an operation of this `revision`, or a sweep, has done about damage. Returns why
-    /// its answer is incomplete.
+    /// Records what an operation of this `revision`, or a sweep, has done about damage. Returns the
+    /// error that replaces its answer, if that is incomplete.
     pub(super) fn settle_concessions(
         &mut self,
         revision: Revision,
@@ -116,6 +127,7 @@ impl<K: Kv> Store<K> {
         self.record_unread(&unread, events);
 
         self.break_history(&passed, revision);
+        // No key is missing any more where all were deleted, or where the only one was put again.
         let replaced = Vec::from_iter(passed.iter().filter(|span| self.is_replaced_key(span)));
         for span in deleted.iter().chain(replaced).filter(|span| !span.is_empty()) {
             if self.overlay.gaps.check(Space::Current, span).is_err() {
@@ -137,6 +149,7 @@ impl<K: Kv> Store<K> {
         let (Some(first), Some(last)) = (unread.first(), unread.last()) else { return };
         self.add_past_gap(revisions(first.main, last.main + 1));
 
+        // Events lack sub-revisions, so any unread version of the same revision counts.
         let is_unread = |main| {
             let next = unread.range(Position { main, sub: 0 }..).next();
             next.is_some_and(|position| position.main == main)
@@ -163,7 +176,8 @@ impl<K: Kv> Store<K> {
         matches!(newest, Ok(Some(_)))
     }
 
-    /// Records a break for each gap that was passed. Single keys would make the list too long.
+    /// Records a break for the whole of each gap that was passed. Breaks for single keys would make
+    /// the list of gaps too long.
     fn break_history(&mut self, passed: &[Span], revision: Revision) {
         let is_passed = |gap: &&Gap| passed.iter().any(|span| span.overlaps(&gap.span));
         let gaps = self.overlay.gaps.clone();
@@ -175,9 +189,9 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// Takes the lost keys that were replaced or deleted from their leases. Only the lost versions
-    /// named these leases, so all attachments are read. One that cannot be read stays, which the
-    /// end of its lease tolerates.
+    /// Detaches lost keys from their leases, once they were replaced or deleted. Only the lost
+    /// versions named these leases, so all attachments are read. One that cannot be read stays,
+    /// which the end of its lease tolerates.
     fn detach_given_up(&mut self, passed: &[Span]) {
         if passed.is_empty() {
             return;

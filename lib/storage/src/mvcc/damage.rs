@@ -1,15 +1,21 @@
 //! What a store knows of its own damage, and what its operations do when they meet some.
 //!
 //! # What is known
-//! A *damaged value* is an entry whose head can be read, so its key and revision are known. A *gap*
-//! is a span in which entries may be missing (`gaps.rs`). Both are recorded in `Meta`. The leases,
-//! the counts and `Meta` itself are small and have no history that a peer could answer from. So the
-//! store keeps a second copy of them in memory, and they never have gaps.
+//! A *damaged value* is an entry whose head, the part before the user's value, can still be read,
+//! so its key and revision are known. A *gap* is a span in which entries may be missing
+//! (`gaps.rs`). Both are recorded in `Meta`. The leases, the counts and `Meta` itself are small and
+//! have no history that a peer could answer from. So the store keeps a second, *resident* copy of
+//! them in memory, and they never have gaps.
 //!
 //! # Operations
 //! An operation that meets damage fails with [`StoreError::is_damage`] and has changed nothing, not
 //! even the applied index. Its owner repairs the store (`repair.rs`) and applies it again. If no
 //! copy is to be had, the owner chooses a [`Tolerance`].
+//!
+//! # Excisions and originals
+//! A gap begins with an *excision*, in which the engine cuts lost blocks out of its tables. It may
+//! keep its former content as an *original*, because a read error may pass. For the same reason, an
+//! operation that would supersede an unreadable value waits until an original has that value.
 
 use bytes::Bytes;
 
@@ -32,11 +38,11 @@ const VALUES_MAX: usize = 1 << 16;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Damage {
-    /// The damaged values and the gaps among the newest versions.
+    /// The number of damaged values and gaps among the newest versions.
     pub newest: u64,
-    /// Those in the history.
+    /// The number of all other damaged values and gaps, which are mostly in the history.
     pub history: u64,
-    /// The words for the first of them; empty if there is none.
+    /// A description of the first of them; empty if there is none.
     pub first: String,
     /// Whether the engine has damaged blocks that are not recorded as gaps yet.
     pub has_bad_blocks: bool,
@@ -68,13 +74,15 @@ impl Damage {
 
 impl<K: Kv> Store<K> {
     /// Takes over the damage that the engine has found, and cuts lost blocks out of it. Returns
-    /// whether some is new. That is flushed, and should be made durable.
+    /// whether what the store knows of its damage has changed. New damage is flushed, and should be
+    /// made durable.
     ///
     /// # Errors
     /// A fatal one of the engine.
     #[doc(hidden)]
     pub fn review_damage(&mut self) -> Result<bool, StoreError> {
         self.review_originals();
+        // The permission to do without an original lasts for one revision.
         self.overlay.kept_values.waived_at.take_if(|revision| *revision != self.state.revision);
 
         let mut findings = self.overlay.engine.take_findings();
@@ -97,7 +105,7 @@ impl<K: Kv> Store<K> {
         self.blocks = findings.blocks;
         if self.blocks.are_lost() {
             self.excise(K::excise)?;
-            // The engine may have put it off, or have found more.
+            // The engine may have put the excision off, or have found more damage.
             let findings = self.overlay.engine.take_findings();
             self.values.entries.extend(findings.values);
             self.blocks = findings.blocks;
@@ -108,7 +116,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Has the engine keep an original, if an operation waits for one before it supersedes an
-    /// unreadable value. Returns whether one has waited. After a failure it waits again.
+    /// unreadable value. Returns whether an operation has waited. After a failure, that operation
+    /// asks again.
     fn keep_wanted_value(&mut self) -> Result<bool, StoreError> {
         let Some(wanted) = self.overlay.kept_values.wanted.take() else { return Ok(false) };
         if self.blocks != Blocks::Sound {
@@ -119,8 +128,9 @@ impl<K: Kv> Store<K> {
         let has_gap = self.overlay.gaps.of(Space::Past).next().is_some();
         let is_kept = has_gap && self.kept_through(wanted).is_some();
         self.overlay.kept_values.failed_at = None;
+        // Unless the newest original has the value, another one is made. `false` means no room.
         if !is_kept && !self.excise(K::keep_original)? {
-            // The operation may be what makes room.
+            // The operation may go on without an original, because it may be what makes room.
             self.overlay.kept_values.waived_at = Some(self.state.revision);
         } else if let Some(through) = self.kept_through(wanted) {
             self.overlay.kept_values.through = through;
@@ -131,8 +141,9 @@ impl<K: Kv> Store<K> {
     }
 
     /// Checks that a lenient operation has left out only values whose damage was known before it.
-    /// Nobody has been asked for the others, because a strict operation ends at the first. Once the
-    /// record of damaged values is full, nobody could be, and the check passes.
+    /// No peer has been asked for any others, because the strict attempt before it ended at the
+    /// first damaged value. Once the record of damaged values is full, no peer could be asked, and
+    /// the check passes.
     ///
     /// # Errors
     /// The damage. The next [`Store::review_damage`] reports all of these values as new.
@@ -152,7 +163,8 @@ impl<K: Kv> Store<K> {
         Err(error.clone())
     }
 
-    /// The revision of the newest original, if that has the versions of the `wanted` one.
+    /// The revision of the newest original, if it is at least `wanted`, so that the original has
+    /// the versions of that revision.
     fn kept_through(&self, wanted: Revision) -> Option<Revision> {
         self.original(0).map(|original| original.state.revision).filter(|kept| *kept >= wanted)
     }
@@ -167,6 +179,7 @@ impl<K: Kv> Store<K> {
     pub fn damage(&self) -> Damage {
         let values = &self.values.entries;
         let gaps = &self.overlay.gaps;
+        // `Past` is the space after `Current`, so this range has all values of `Current`.
         let newest_values = values.range((Space::Current, Bytes::new())..(Space::Past, Bytes::new()));
         let newest = newest_values.clone().count() + gaps.of(Space::Current).count();
         let describe = |(space, key): &(Space, Bytes)| describe_value(*space, key);
@@ -174,9 +187,11 @@ impl<K: Kv> Store<K> {
         let of_any = values.iter().map(describe).chain(gaps.iter().map(Gap::describe));
         let first = of_newest.chain(of_any).next();
 
+        // Two spans of `Log`: the compacted changes, and all that the sweep may not visit yet.
         let compacted = revisions(0, self.state.compacted);
         let held = Span { end: None, ..revisions(self.sweep_end(), self.sweep_end()) };
         let is_compacted = |gap: &Gap| gap.space == Space::Log && compacted.covers(&gap.span);
+        // Such a gap records that lost keys were given up (`concessions.rs`).
         let is_break = |gap: &Gap| gap.space == Space::Milestone && gap.until > self.state.compacted;
         let has_only_gaps = values.is_empty() && !gaps.is_empty();
         Damage {
@@ -230,6 +245,7 @@ impl<K: Kv> Store<K> {
         self.state.has_gaps = !self.overlay.gaps.is_empty();
         if self.overlay.gaps != self.flushed_gaps {
             self.overlay.change(Space::Meta, GAPS_KEY, self.overlay.gaps.encode());
+            // The records of deletions are needed only while keys may be missing.
             if self.overlay.gaps.of(Space::Current).next().is_none() {
                 for key in self.deletion_records() {
                     self.overlay.remove(Space::Meta, key);
@@ -241,8 +257,8 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// Releases the originals once they have nothing left to supply. The other gaps are closed from
-    /// what the store itself has.
+    /// Releases the originals once they have nothing left to supply. Gaps in `Milestone` and
+    /// `LeaseKey` do not need them, because these are closed from what the store itself has.
     pub(super) fn review_originals(&mut self) {
         if !self.overlay.has_originals {
             if !self.is_damaged() {
@@ -254,7 +270,8 @@ impl<K: Kv> Store<K> {
         self.overlay.has_originals = self.overlay.engine.originals() > 0;
         let needs_original = |gap: &Gap| matches!(gap.space, Space::Current | Space::Log | Space::Past);
         let is_needed = |gaps: &Gaps| gaps.iter().any(needs_original);
-        // Only what is flushed becomes durable.
+        // The engine drops the originals once its content is durable, so the gaps must be closed in
+        // what is flushed, too.
         let has_gaps = is_needed(&self.overlay.gaps) || is_needed(&self.flushed_gaps);
         let has_values = !self.values.entries.is_empty() || self.values.has_changed;
         if !has_gaps && !has_values && self.blocks == Blocks::Sound {
@@ -269,7 +286,8 @@ impl<K: Kv> Store<K> {
         records.into_iter().flatten().map(|(key, _)| key).collect()
     }
 
-    /// Runs [`Kv::excise`] or [`Kv::keep_original`], and takes over the gaps.
+    /// Runs [`Kv::excise`] or [`Kv::keep_original`]. The batch that it gives the engine restores
+    /// the lost entries that are also in memory, and records a gap for every other lost span.
     fn excise<T>(
         &mut self,
         excise: fn(&mut K, RecordLoss<'_>) -> Result<T, KvError>,
@@ -277,12 +295,14 @@ impl<K: Kv> Store<K> {
         self.flush()?;
         // An original that lacked a deletion would bring its key back.
         self.overlay.assert_content_flushed();
-        // These stay in the original, to whose gaps they belong.
+        // The records of deletions stay in the original, to whose gaps they belong. The store
+        // begins a new list.
         let records = self.deletion_records();
         let overlay = &mut self.overlay;
         let counts = &self.counts;
         let state = self.state;
         let mut gaps = overlay.gaps.clone();
+        // Whether the engine has asked for the batch. It may put the excision off.
         let mut is_done = false;
 
         let outcome = excise(&mut overlay.engine, &mut |lost| {
@@ -299,11 +319,13 @@ impl<K: Kv> Store<K> {
                         batch.push(space, key, Some(value));
                     }
                 } else if matches!(space, Space::Log | Space::Past) {
-                    // The future is not lost, and members may have other keys for one revision.
+                    // The gap ends at the present revision, because the future is not lost. It has
+                    // whole revisions, because members may have different keys of `Log` for one.
                     let last = span.end.map_or(state.revision, |end| revision_of(&end).min(state.revision));
                     gaps.add(space, revisions(revision_of(&span.start), last + 1), 0);
                 } else {
-                    // No key is empty, and no deletion would close a gap before the first one.
+                    // The gap begins at the lowest possible key or later. No key is empty, and no
+                    // deletion would close a gap before the first one.
                     gaps.add(space, Span { start: span.start.max(Bytes::from_static(&[0])), ..span }, 0);
                 }
             }
@@ -337,7 +359,7 @@ impl<K: Kv> Store<K> {
         self.repair = Repair { has_orphans: self.repair.has_orphans, ..Repair::default() };
         // A count that is under way reads the lost blocks.
         self.restart_count()?;
-        // The originals are released by the flushed gaps.
+        // `review_originals` decides by the flushed gaps, so these must include the new ones.
         self.flush()?;
         Ok(outcome)
     }

@@ -1,4 +1,8 @@
 //! What a store keeps about its damage beside the gaps. `damage.rs` explains its use.
+//!
+//! A *gap* is a span in which entries may be missing. A *damaged value* is an entry that is there,
+//! but whose user's value cannot be read. The types here say which values are damaged, how far an
+//! operation may go without such data, and what it has done without them.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +21,8 @@ pub(super) const VALUES_KEY: Bytes = Bytes::from_static(&[6]);
 /// because its second copy is the store's `KeyCounts`.
 pub(super) const RESIDENT: [Space; 2] = [Space::Lease, Space::Meta];
 
-/// What an operation or a sweep does when it needs data that is damaged.
+/// What an operation or a sweep does when it needs data that is damaged. Each level allows more
+/// than the one before it.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -55,14 +60,15 @@ pub enum FirstOutcome {
     },
 }
 
-/// The answer of an operation that was skipped because it had changed nothing at first.
+/// The answer of an operation that was skipped because it had changed nothing at first. Its first
+/// words make it [`StoreError::is_damage`].
 pub(super) fn skipped() -> StoreError {
     StoreError::Engine(
         "bad data on disk: the request has changed nothing, and its answer is not known".into(),
     )
 }
 
-/// What the present operation has done about damage.
+/// What the present operation has done without damaged data. `concessions.rs` acts on it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Concessions {
     /// The versions that it has superseded without their values.
@@ -71,9 +77,9 @@ pub(super) struct Concessions {
     pub unread_keys: Vec<Bytes>,
     /// The damage that the last of these reads has met.
     pub unread_because: Option<StoreError>,
-    /// The keys that it has deleted, if there are gaps.
+    /// The spans that it has deleted, noted only while there are gaps. Gaps are closed there.
     pub deleted: Vec<Span>,
-    /// The keys that it has changed or deleted, although some of them may be missing.
+    /// The spans that it has changed or deleted, although some of their keys may be missing.
     pub passed: Vec<Span>,
     /// Why its answer is incomplete.
     pub incomplete: Option<StoreError>,
@@ -83,7 +89,7 @@ pub(super) struct Concessions {
 /// be temporary, so an operation may supersede an unreadable value only once an original has it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KeptValues {
-    /// The versions up to this revision are kept. It is the maximum if none needs to be kept.
+    /// The versions up to this revision are kept. It is `Revision::MAX` if none needs to be kept.
     pub through: Revision,
     /// Set if the disk had no room for an original. While the store stays at this revision, an
     /// operation may go on without one, because it may be what makes room.
@@ -99,6 +105,7 @@ pub(super) struct KeptValues {
 /// The damaged values of a store.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DamagedValues {
+    /// The space and the key of each entry whose value is damaged.
     pub entries: BTreeSet<(Space, Bytes)>,
     /// Whether `entries` have changed since they were last written to `Meta`.
     pub has_changed: bool,
@@ -107,7 +114,7 @@ pub(super) struct DamagedValues {
 }
 
 impl DamagedValues {
-    /// The list is only a hint, so one that cannot be read is an empty one.
+    /// Reads the list from `Meta`. It is only a hint, so it ends at whatever cannot be decoded.
     pub fn load(reader: &impl Reader) -> Result<Self, StoreError> {
         let mut decoder = Decoder::new(reader.get(Space::Meta, &VALUES_KEY)?.unwrap_or_default());
         let mut values = Self::default();

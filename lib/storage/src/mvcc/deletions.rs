@@ -1,8 +1,10 @@
-//! The deletions within gaps, which keep an original (`repair_originals.rs`) from bringing back a
-//! key that was deleted after it was set aside.
+//! Records of the deletions within gaps, the spans in which a damaged store may have lost keys. A
+//! repair restores such keys from an original, an earlier state of the store that was set aside
+//! (`repair_originals.rs`). The records keep it from bringing back a key that was deleted since.
 //!
-//! A deletion also closes its part of a gap, but not always: the number of gaps is limited. The
-//! records are in `Meta`. Each excision begins a new list, and leaves the old one in its original.
+//! A deletion usually closes its part of a gap too, but that is not enough: it may not divide a gap
+//! once there are too many. The records are in `Meta`. Each excision of lost blocks begins a new
+//! list, and leaves the old one in the original that it sets aside. These are the keys and values:
 //!
 //! ```text
 //! 8 · 0 · key                 → nothing
@@ -30,9 +32,10 @@ const OF_LEASE: u8 = 2;
 /// The length of the prefix and the kind, with which the key of each record begins.
 const TAG_BYTES: usize = 2;
 
-/// The deletions of some keys.
+/// The decoded records that concern some keys.
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
+    /// The user keys that were deleted singly.
     keys: BTreeSet<Bytes>,
     ranges: Vec<DeletedRange>,
     /// The keys of the records of the leases that have ended without knowing all their keys.
@@ -42,6 +45,7 @@ pub(super) struct Deletions {
 #[derive(Debug)]
 struct DeletedRange {
     span: Span,
+    /// The versions from before this revision are deleted. `Revision::MAX` stands for all.
     before: Revision,
 }
 
@@ -51,10 +55,12 @@ impl Deletions {
         Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX]))
     }
 
-    /// The keys of `Meta` that the records for some `keys` have.
+    /// The spans of `Meta` with the records that may concern `keys`: those of these single keys,
+    /// and all those of ranges and of leases.
     pub fn records_for(keys: &Span) -> [Span; 3] {
         let ranges = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_RANGE]));
         let leases = Span::prefix(Bytes::from_static(&[DELETIONS_PREFIX, OF_LEASE]));
+        // The records of single keys end where those of ranges begin.
         let end = keys.end.as_ref().map_or(ranges.start.clone(), |end| Self::name_for_key(end));
         [Span { start: Self::name_for_key(&keys.start), end: Some(end) }, ranges, leases]
     }
@@ -63,7 +69,8 @@ impl Deletions {
         (Self::name_for_key(key), Bytes::new())
     }
 
-    /// The record for all keys of a lease. A client may use its id again.
+    /// The record for all keys of a lease. That the lease is gone would not show their deletion,
+    /// because a client may use its id again.
     pub fn record_of_lease(id: LeaseId) -> Entry {
         (Self::name_for_lease(id), Bytes::new())
     }

@@ -4,6 +4,10 @@
 //! and later operations compare the revisions that it gave. So one operation that ends differently
 //! undoes all that follow. A sound store gets the same outcome by itself. A damaged one needs to be
 //! told what it was, or has to stop at the operation.
+//!
+//! The replica records a [`FirstOutcome`] for each operation, and hands it back before it repeats
+//! the operation. For a transaction that is its *path*: a *choice* for each transaction that ran,
+//! nested ones included, which says whether its comparisons held.
 
 use super::{
     Compare, CompareTarget, FirstOutcome, Outcome, RequestOp, ResponseOp, Store, StoreError, Tolerance,
@@ -15,7 +19,7 @@ use crate::kv::{Kv, Space};
 const CHOICES_MAX: usize = 7;
 
 impl FirstOutcome {
-    /// The outcome of an operation on a whole keyspace that has taken a revision.
+    /// The outcome of an operation that has taken a revision in an undivided keyspace.
     pub fn of_change(outcome: &Result<Outcome, StoreError>) -> FirstOutcome {
         let mut choices = Choices::default();
         match outcome {
@@ -40,6 +44,7 @@ impl FirstOutcome {
 /// The choices of a transaction so far.
 #[derive(Default)]
 struct Choices {
+    /// The number of choices so far.
     count: usize,
     /// One bit for each of the first [`CHOICES_MAX`] choices, which is set if it has failed.
     failures: u8,
@@ -98,7 +103,7 @@ impl<K> Overlay<K> {
     /// The path that a transaction has to take; `None` if its comparisons decide.
     ///
     /// # Errors
-    /// Damage, if they may not give what they gave at first.
+    /// Damage, if the comparisons would have to decide, and may not give what they gave at first.
     pub fn first_path(&self, txn: &TxnRequest) -> Result<Option<Vec<bool>>, StoreError> {
         if self.first_outcome == FirstOutcome::None {
             return Ok(None);
@@ -112,8 +117,9 @@ impl<K> Overlay<K> {
         Ok(Some(path))
     }
 
-    /// Fails if a transaction compares the version or the creation of a key in a gap. An earlier
-    /// put may have created that key anew, where it had only changed it at first.
+    /// Fails if a transaction compares the version or the creation of a key in a gap, where keys
+    /// may be lost. An earlier put may have created that key anew when it was repeated, although it
+    /// had only changed the key at first.
     fn check_counters(&self, txn: &TxnRequest) -> Result<(), StoreError> {
         if self.gaps.is_empty() {
             return Ok(());
@@ -130,12 +136,14 @@ impl<K> Overlay<K> {
     }
 }
 
-/// A comparison with zero only asks whether the key exists.
+/// Whether a comparison depends on a key's version number or create revision. One with zero does
+/// not: it only asks whether the key exists.
 fn reads_counter(compare: &Compare) -> bool {
     matches!(compare.target, CompareTarget::Version(than) | CompareTarget::Create(than) if than != 0)
 }
 
-/// Appends the choices of a transaction and of those that run within it.
+/// Appends the choices of a transaction and of those that run within it, as the bits of `failures`
+/// give them. Choices without a bit have succeeded, or the outcome would be unknown.
 fn follow(txn: &TxnRequest, failures: u8, path: &mut Vec<bool>) {
     let has_failed = path.len() < CHOICES_MAX && failures & (1 << path.len()) != 0;
     path.push(!has_failed);

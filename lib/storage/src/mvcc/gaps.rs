@@ -1,8 +1,12 @@
 //! Gaps: the spans of the engine in which entries may be missing, because a block was lost.
 //!
+//! A gap in `Current`, the space of newest versions, is what the manual calls a lost range. Gaps in
+//! `Log`, `Past` and `Milestone` concern the history, and those in `LeaseKey` the keys of leases.
+//!
 //! An entry that is there is right, also within a gap. But a reader must not take the absence of
 //! one for the truth: a read of a missing key fails there, and so does a scan that reaches a gap.
-//! Versions in `Past` are only read through pointers, which notice a missing one by themselves.
+//! `Past` is the exception. Its versions are only read through pointers, whose readers notice a
+//! missing one by themselves.
 //!
 //! Gaps are in `Meta`, so they survive a restart. While there are any, the store's state has
 //! another format byte, which older programs refuse. `repair.rs` closes them.
@@ -20,7 +24,7 @@ use crate::kv::{Direction, Entry, Head, KvError, Reader, Space, Span, before};
 
 /// The `Meta` key of the gaps.
 pub(super) const GAPS_KEY: Bytes = Bytes::from_static(&[5]);
-/// From this number on, no gap is divided: each read compares its keys with all of them.
+/// With this many gaps, none is divided any more, because each read compares its keys with all.
 const GAPS_MAX: usize = 1_024;
 
 /// A span of a space in which entries may be missing.
@@ -28,11 +32,13 @@ const GAPS_MAX: usize = 1_024;
 pub(super) struct Gap {
     pub space: Space,
     pub span: Span,
-    /// It cannot be closed before the history is compacted up to this revision.
+    /// It cannot be closed before the history is compacted up to this revision. This is 0, except
+    /// for a gap in `Milestone` that records that lost keys were given up (`concessions.rs`).
     pub until: Revision,
 }
 
-/// The gaps of a store, by space and start. Those of one space do not overlap.
+/// The gaps of a store, by space and start; `None` if there are none. Those of one space do not
+/// overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Gaps(Option<Arc<Vec<Gap>>>);
 
@@ -54,8 +60,8 @@ impl Gaps {
         self.of(space).any(|gap| gap.span.contains(key))
     }
 
-    /// Adds a gap, and merges it with those that it overlaps. Those of `Past` only say where to
-    /// look, so one suffices.
+    /// Adds a gap, and merges it with those that it overlaps. All gaps of `Past` are merged into
+    /// one, because they fail no read, and only tell the repair where to look.
     pub fn add(&mut self, space: Space, span: Span, until: Revision) {
         let is_merged = |gap: &Gap| gap.space == space && (space == Space::Past || gap.span.overlaps(&span));
         let (merged, mut gaps): (Vec<Gap>, Vec<Gap>) = self.iter().cloned().partition(is_merged);
@@ -68,11 +74,13 @@ impl Gaps {
         self.iter().count() < GAPS_MAX
     }
 
-    /// Records that no entry of a span is missing any more.
+    /// Records that no entry of a span is missing any more. If there are too many gaps, one that
+    /// this would divide stays whole.
     pub fn close(&mut self, space: Space, span: &Span) {
         let may_divide = self.may_divide();
         let mut left = Vec::new();
         for gap in self.iter() {
+            // The parts of the gap on either side of the span.
             let below = before(gap.span.clone(), span, Direction::Forward);
             let above = before(gap.span.clone(), span, Direction::Backward);
             let would_divide = !below.is_empty() && !above.is_empty();
@@ -104,7 +112,7 @@ impl Gaps {
         }
     }
 
-    /// Passes on the result of a read of one key, unless it may be wrong.
+    /// Passes on the result of a read of one key, but fails if it has found nothing within a gap.
     #[inline]
     pub fn guard<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
         if self.is_empty() || found.is_some() || space == Space::Past {
@@ -116,7 +124,8 @@ impl Gaps {
         }
     }
 
-    /// The part of a span that a scan may read, and the error with which it then ends.
+    /// The part of a span that a scan may read, and the error with which it then ends, as an item
+    /// to append to the scan. There is none if the span meets no gap.
     #[inline]
     pub fn limit<T>(
         &self,
@@ -170,11 +179,12 @@ impl Gap {
     /// The smallest gap that covers both, which are of one space.
     fn merged_with(self, other: Gap) -> Gap {
         let start = self.span.start.min(other.span.start);
+        // If either has no end, the result has none.
         let end = self.span.end.zip(other.span.end).map(|(one, other)| one.max(other));
         Gap { space: self.space, span: Span { start, end }, until: self.until.max(other.until) }
     }
 
-    /// The words for what may be missing.
+    /// Describes what may be missing, for an operator.
     pub fn describe(&self) -> String {
         let Span { start, end } = &self.span;
         match self.space {
@@ -201,7 +211,8 @@ impl Gap {
     }
 }
 
-/// The revision with which a key of `Log` or `Past` begins, or a bound of such keys.
+/// The revision with which a key of `Log` or `Past` begins. The bound of a span may be shorter than
+/// a revision, and is then padded with zeros.
 pub(super) fn revision_of(key: &[u8]) -> Revision {
     let mut revision = [0; size_of::<Revision>()];
     let length = key.len().min(revision.len());

@@ -1,5 +1,10 @@
 //! Repairs a damaged store with the answers of other stores (`repair_messages.rs`).
 //!
+//! A *gap* is a span of one of the engine's spaces in which entries may be missing (`gaps.rs`).
+//! `record.rs` describes the spaces. The owner calls [`Store::repair_step`] until it is idle. If a
+//! step asks a question, the owner carries it to a peer, and then either gives the answer to
+//! [`Store::take_repair`] or postpones the question.
+//!
 //! # Problem
 //! Equal stores have different entries in their engines: they have swept, expanded and copied to
 //! different points, and are at different revisions. So a store cannot copy a peer's block. It asks
@@ -46,7 +51,7 @@ use super::{
 };
 use crate::kv::{Blocks, Direction, Head, Kv, Reader as _, Space, Span};
 
-/// The entries that a step reads, and that a question lists.
+/// The most entries that a step reads, and that a question lists.
 pub(super) const STEP_ENTRIES: usize = 1_024;
 /// The most versions in a question.
 pub(super) const VERSIONS_MAX: usize = 256;
@@ -73,14 +78,17 @@ impl<K: Kv> Store<K> {
     /// A fatal one of the engine, or further damage. Then [`Store::review_damage`] is due.
     #[doc(hidden)]
     pub fn repair_step(&mut self, held: &[Span]) -> Result<RepairStep, StoreError> {
+        // Lost blocks have to be cut out first, which turns them into gaps.
         if self.blocks != Blocks::Sound {
             return Ok(RepairStep::Idle);
         }
         self.repair.hold(held);
+        // A compaction may have ended some of the damage that was postponed.
         if self.repair.retried_at != self.state.compacted {
             self.retry_repairs(true);
         }
 
+        // While a question is open, no step is taken, and that question is asked again.
         let has_worked = self.repair.asked.is_some() || self.repairing(|store| store.work_or_ask(held))?;
         Ok(match &self.repair.asked {
             Some(question) => RepairStep::Ask(question.encode()),
@@ -92,6 +100,7 @@ impl<K: Kv> Store<K> {
     /// Takes the first step that has any work, and returns whether there was one. It may leave a
     /// question.
     fn work_or_ask(&mut self, held: &[Span]) -> Result<bool, StoreError> {
+        // Each call does a step if it has work, and then ends the chain by returning `true`.
         let has_worked = self.take_keys_of_originals(held)?
             || self.search_pointers()?
             || self.check_values()?
@@ -149,6 +158,8 @@ impl<K: Kv> Store<K> {
         let repair = &mut self.repair;
         match repair.asked.take() {
             Some(Question::Versions(wanted)) => {
+                // The question is either from the walk over the history, which then skips its
+                // present step, or about damaged values.
                 if let Some(walk) = &mut repair.walk
                     && let Some(after_step) = walk.after_step.take()
                 {
@@ -172,7 +183,8 @@ impl<K: Kv> Store<K> {
 
     /// As [`Store::postpone_repair`], after every other store has said that it lacks the answer. If
     /// that leaves a hole in held history for good, the store gives up its history until the end of
-    /// the hole instead, and flushes. Then it returns the revision with which the history begins.
+    /// the hole instead, and flushes. Then it returns the revision with which the history begins,
+    /// and otherwise `None`.
     ///
     /// # Errors
     /// As [`Store::repair_step`].
@@ -193,7 +205,7 @@ impl<K: Kv> Store<K> {
         self.repair.asked = None;
         self.repairing(|store| {
             if base <= store.kept_from()? {
-                // The hold has passed the hole since the question.
+                // The hold has moved beyond the hole since the question, so nothing is given up.
                 return Ok(None);
             }
             store.record_base(&Span::ALL, base)?;
@@ -207,7 +219,8 @@ impl<K: Kv> Store<K> {
         self.end_of_held_hole().is_some()
     }
 
-    /// The revision after the compacted history that the open question is about, if there is any.
+    /// If the open question is about compacted history, which only a hold keeps, the revision from
+    /// which the history is whole without the answer.
     fn end_of_held_hole(&self) -> Option<Revision> {
         let compacted = self.state.compacted;
         match self.repair.asked.as_ref()? {
@@ -224,7 +237,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Tries the postponed values again, which may have been overwritten or compacted. With
-    /// `asks_again` the gaps, too. The originals are read again in any case.
+    /// `asks_again`, or while there are originals, it tries the postponed gaps too. The originals
+    /// are read again in any case.
     #[doc(hidden)]
     pub fn retry_repairs(&mut self, asks_again: bool) {
         self.repair.recheck_values();
@@ -235,15 +249,16 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// Records that pointers into a span may lead to nothing. A walk may have passed them already,
-    /// or have been in vain because of the changes that are now given up.
+    /// Records that pointers into a span of revisions may lead to nothing. The walk that follows
+    /// all pointers (`repair_walk.rs`) begins anew, even if it was postponed. It may have passed
+    /// these pointers already, or have been in vain because of the changes that are now given up.
     pub(super) fn add_past_gap(&mut self, span: Span) {
         self.overlay.gaps.add(Space::Past, span, 0);
         self.repair.walk = None;
         self.repair.postponed.retain(|gap| gap.space != Space::Past);
     }
 
-    /// Runs work that sees the entries as they are, gaps or not.
+    /// Runs work that sees the entries as they are, gaps or not. It flushes before and after.
     pub(super) fn repairing<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
@@ -263,8 +278,8 @@ impl<K: Kv> Store<K> {
         result
     }
 
-    /// A repair may add missing keys and restore values, and changes nothing that a client can
-    /// read.
+    /// Checks that a step has at most added missing keys and restored values, and has changed
+    /// nothing else that a client can read.
     fn assert_only_repaired(&self, before: &State, gaps_before: &Gaps) {
         let position = |state: &State| (state.applied_index, state.revision, state.compacted);
         assert_eq!(position(&self.state), position(before), "expected a repair to keep index and revisions");
@@ -314,7 +329,8 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// The first part of a span that has a limited number of entries, and their fingerprints.
+    /// The beginning of a span, with at most [`STEP_ENTRIES`] entries, and the fingerprints of
+    /// these. `name` gives the user key and the position of an entry.
     pub(super) fn known(
         &self,
         space: Space,

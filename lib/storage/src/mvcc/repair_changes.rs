@@ -1,4 +1,12 @@
 //! The steps of a repair (`repair.rs`) for gaps in the log of changes.
+//!
+//! A gap in `Log` is a span of revisions whose changes may be missing. They are fetched from peers,
+//! one span of keys at a time, because each peer may hold other keys. The progress is a [`Fill`].
+//! Each change has a pointer to the previous version of its key, which is in `Log` or in `Past`.
+//! The peer sends only its position, because the space may differ between stores.
+//!
+//! Only the history that the store keeps is fetched: from the compacted revision on, or from an
+//! earlier one if a *hold* retains that (`retention.rs`).
 
 use bytes::Bytes;
 
@@ -16,11 +24,13 @@ use crate::kv::{Direction, Kv, Reader as _, Space, Span, before};
 
 impl<K: Kv> Store<K> {
     /// Asks for the changes of the next gap in `Log`, or closes a part that needs none. Returns
-    /// whether there was such work.
+    /// whether there was such work. `held` has the spans of this store's keys.
     pub(super) fn ask_for_changes(&mut self, held: &[Span]) -> Result<bool, StoreError> {
         let State { compacted, swept, .. } = self.state;
         let has_gap = self.overlay.gaps.of(Space::Log).next().is_some();
         self.repair.given_up_below = if has_gap { self.base_of_all()? } else { 0 };
+        // Where the sweep has passed, changes are only read through pointers. So that part of the
+        // gap becomes one in `Past`, for which the walk follows the pointers (`repair_walk.rs`).
         let passed = revisions(0, compacted.min(swept.main));
         let first = self.overlay.gaps.of(Space::Log).next().map(|gap| gap.span.intersection(&passed));
         if let Some(span) = first.filter(|span| !span.is_empty()) {
@@ -29,7 +39,8 @@ impl<K: Kv> Store<K> {
             return Ok(true);
         }
 
-        // Pointers lead into earlier gaps, and the log has no deletions of a range tombstone yet.
+        // Only the first gap in the kept history is filled, because the pointers of later ones lead
+        // into it. It waits for range tombstones, whose deletions are not in the log yet.
         let from = self.kept_from()?;
         let kept = Span { start: revisions(from, from).start, end: None };
         let first = self.overlay.gaps.of(Space::Log).find(|gap| gap.span.overlaps(&kept));
@@ -52,6 +63,7 @@ impl<K: Kv> Store<K> {
         fill.gap = gap.clone();
         fill.from = from;
 
+        // If no span of keys is left, all changes have been fetched.
         let Some(keys) = fill.keys.first().cloned() else {
             self.overlay.gaps.close(Space::Log, &fill.changes);
             return Ok(true);
@@ -64,6 +76,8 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
+    /// Takes the answer about the `changes` of some `keys`. It may cover only the beginning of
+    /// either. Returns whether it covers anything.
     pub(super) fn take_changes(
         &mut self,
         changes: &Span,
@@ -85,9 +99,12 @@ impl<K: Kv> Store<K> {
         }
 
         let Some(fill) = &mut self.repair.fill else { return Ok(true) };
+        // The peer may hold only the beginning of the span of keys. The rest becomes a span of its
+        // own.
         let rest = before(keys.clone(), &answered, Direction::Backward);
         fill.keys.splice(..1, [answered, rest].into_iter().filter(|span| !span.is_empty()));
         fill.next = changes.end.clone().unwrap_or_default();
+        // These keys are done, and the next span of keys begins at the start of the gap.
         if changes.end == fill.changes.end {
             fill.keys.remove(0);
             fill.next = fill.changes.start.clone();
@@ -98,6 +115,7 @@ impl<K: Kv> Store<K> {
     /// Writes a change that `Log` lacks. `previous` is the position of the version before it.
     fn restore_change(&mut self, change: CopiedChange, previous: Option<Position>) -> Result<(), StoreError> {
         let CopiedChange { key, position, version } = change;
+        // A deletion may be stored under its position alone, or with its user key appended.
         let expanded = LoggedChange::expanded_log_key(position, &key);
         let is_there = self.logged_change(position.key())?.is_some_and(|logged| logged.key == key)
             || self.logged_change(expanded.clone())?.is_some();
@@ -105,6 +123,8 @@ impl<K: Kv> Store<K> {
             return Ok(());
         }
 
+        // The previous version is in `Log` if the change that wrote it is there and contains it.
+        // Otherwise it belongs in `Past`.
         let mut pointer = None;
         if let Some(position) = previous {
             let in_past = self.logged_change(position.key())?.is_none_or(|logged| logged.version.is_none());
@@ -127,6 +147,7 @@ impl<K: Kv> Store<K> {
         self.sweep_if_passed(&LoggedChange::decode((log_key, entry)).map_err(damaged(Space::Log))?)
     }
 
+    /// The change under this key of `Log`, possibly without the user's value.
     fn logged_change(&self, log_key: Bytes) -> Result<Option<LoggedChange>, StoreError> {
         let Some(head) = self.overlay.get_head(Space::Log, &log_key)? else { return Ok(None) };
         LoggedChange::decode_head((log_key, head)).map(Some).map_err(damaged(Space::Log))

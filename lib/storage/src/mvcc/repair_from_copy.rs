@@ -1,10 +1,15 @@
 //! Repairs the newest versions of a store from an older copy, such as a backup.
 //!
+//! The copy sends a [`Supply`]: the versions that the lost spans had at one of its revisions. A
+//! *gap* is a span in which keys may be missing. An *original* is the store as it was just before
+//! lost blocks were cut out. Its *age* is 0 for the newest one, and higher for older ones.
+//!
 //! The repair is exact: it makes no revision, and a key comes back only in the version that was
 //! lost. The owner must know that the copy has this store's history.
 //!
 //! # Values
-//! The head of a damaged value names its version, so the copy either has that version or not.
+//! The head of a damaged value, the part of its entry that can still be read, names its version, so
+//! the copy either has that version or not.
 //!
 //! # Keys
 //! A key that is missing in a gap has not been put since it was lost, and a deletion since then has
@@ -31,9 +36,10 @@ use crate::kv::{Blocks, Direction, Head, Kv, Reader, Space, Span, before};
 
 /// The most spans in a list of lost keys.
 const LOST_SPANS_MAX: usize = 256;
-/// The most changes since the copy. No operation is applied while they are read.
+/// The most changes since the copy that are read. No operation is applied meanwhile.
 const LATER_CHANGES_MAX: usize = 1 << 20;
-/// No revision has that many changes, so a sub-revision with this bit is no other version's.
+/// The bit that marks a sub-revision which this store could not confirm. No revision has that many
+/// changes, so a marked sub-revision is no other version's.
 const UNKNOWN_SUB_REVISION: u32 = 1 << 31;
 
 /// Whether a copy has numbered the changes within each revision as the damaged store has.
@@ -42,7 +48,8 @@ const UNKNOWN_SUB_REVISION: u32 = 1 << 31;
 pub enum SubRevisions {
     /// It has taken them over, as a backup does.
     Same,
-    /// It has repeated the changes, and may have counted those of a large deletion differently.
+    /// It has repeated the changes, as a standby does, and may have counted those of a large
+    /// deletion differently.
     MayDiffer,
 }
 
@@ -60,7 +67,7 @@ pub enum SupplyObstacle {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Supplied {
-    /// The keys that can be read again.
+    /// The number of keys that can be read again.
     pub restored: u64,
     /// Why it has left some missing keys.
     pub obstacle: Option<SupplyObstacle>,
@@ -71,11 +78,13 @@ struct Loss {
     span: Span,
     /// The age of the original that was set aside then.
     age: usize,
+    /// The deletions that were recorded in the span since then.
     deletions: Deletions,
 }
 
 /// What has become of a key.
 enum Fate {
+    /// This is its newest version.
     Has(Version),
     Deleted,
     /// Its last put cannot be read.
@@ -126,6 +135,7 @@ impl<K: Kv> Store<K> {
             let key = &change.kv.key;
             let Some(entry) = self.head_of_damaged(Space::Current, key)? else { continue };
             let own = entry.version;
+            // The copy may have another sub-revision, so only the revisions are compared.
             if own.position.main == change.kv.mod_revision {
                 let version = Version { position: own.position, ..version_of(change) };
                 restored += u64::from(self.restore_value(key, &version)?);
@@ -134,6 +144,8 @@ impl<K: Kv> Store<K> {
         Ok(restored)
     }
 
+    /// Fills the gaps within the supply's spans. The changes since the copy are read once for all
+    /// gaps that were lost in the same original.
     fn take_supplied_keys(&mut self, supply: &Supply, numbers: SubRevisions) -> Result<Supplied, StoreError> {
         let mut by_original: BTreeMap<usize, Vec<Loss>> = BTreeMap::new();
         for span in &supply.spans {
@@ -150,6 +162,7 @@ impl<K: Kv> Store<K> {
         let restored_before = self.restored;
         let mut obstacle = None;
         for (age, mut losses) in by_original {
+            // Without a usable original, the store's own history has to show these changes.
             let original = self.original(age).unwrap_or_else(|| self.view());
             let count = losses.len();
             losses.retain(|loss| original.has_events_after(supply.revision, &loss.span));
@@ -161,6 +174,7 @@ impl<K: Kv> Store<K> {
 
             let Some(later) = later else { continue };
             let mut fates = self.fates_in_copy(supply, &spans, numbers)?;
+            // What has happened since the copy replaces what the copy has.
             fates.extend(later);
             for loss in &losses {
                 self.fill_gap(loss, &fates, &original)?;
@@ -169,7 +183,8 @@ impl<K: Kv> Store<K> {
         Ok(Supplied { restored: self.restored - restored_before, obstacle })
     }
 
-    /// Finds the original in which the keys of a gap were lost. Later ones have lacked them too.
+    /// Finds the original in which the keys of a gap were lost. It goes back from the newest one,
+    /// past those that had the gap already, and gathers the deletions that they have recorded.
     fn trace_loss(&self, span: Span) -> Result<Loss, StoreError> {
         let mut loss = Loss { deletions: self.deletions_within(&span)?, span, age: 0 };
         while let Some(original) = self.original(loss.age)
@@ -182,7 +197,8 @@ impl<K: Kv> Store<K> {
         Ok(loss)
     }
 
-    /// Whether an original has had the gap already, and its keys there are accounted for.
+    /// Whether an original has had the gap already, and each key that it has there still exists, or
+    /// has a record of its deletion.
     fn has_lost_nothing_since(&self, original: &View<K::Snapshot>, loss: &Loss) -> bool {
         let is_accounted_for = |(key, head): (Bytes, Head)| {
             let is_there = self.overlay.newest(&key, false).is_ok_and(|newest| newest.is_some());
@@ -219,9 +235,12 @@ impl<K: Kv> Store<K> {
         Ok(versions.into_iter().map(|(key, version)| (key, fate(version))).collect())
     }
 
-    /// Corrects the positions of versions. Two versions must never share one, because history is
-    /// found by position. The first change of a revision has the same number everywhere.
+    /// Replaces the copy's sub-revisions by those in this store's `Log`. Those that it does not
+    /// find there stay marked with [`UNKNOWN_SUB_REVISION`]. Two versions must never share one,
+    /// because history is found by position. The first change of a revision has the same number
+    /// everywhere.
     fn find_sub_revisions(&self, versions: &mut BTreeMap<Bytes, Version>) -> Result<(), StoreError> {
+        // The revisions that have a marked version.
         let mut doubtful = BTreeSet::new();
         for version in versions.values_mut().filter(|version| version.position.sub > 0) {
             version.position.sub |= UNKNOWN_SUB_REVISION;
@@ -257,6 +276,8 @@ impl<K: Kv> Store<K> {
             match fate {
                 Fate::Has(version) => {
                     let tombstone = original.tombstones.deletion(key, &version.encode_current());
+                    // A range tombstone, a recorded deletion or the end of its lease may have
+                    // removed it.
                     let is_deleted = tombstone.map_err(damaged(Space::Current))?.is_some()
                         || loss.deletions.contains(key, version)
                         || (version.lease != 0 && !self.has_lease(version.lease)?);
@@ -280,7 +301,8 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// Closes a gap but for some ascending keys. If they are too many, its end stays a gap.
+    /// Closes a gap except for the `unknown` keys, which ascend. If that makes too many gaps, the
+    /// rest stays one.
     fn close_around(&mut self, mut gap: Span, unknown: &[Span]) {
         for key in unknown {
             if !self.overlay.gaps.may_divide() {
@@ -299,7 +321,8 @@ impl<K: Kv> Store<K> {
 }
 
 impl<S: Reader> View<S> {
-    /// Whether no key of a span was given up after a revision, which leaves no event.
+    /// Whether the events after a revision tell all that became of the keys of a span. They do not
+    /// if lost keys were given up, which leaves no event.
     fn has_events_after(&self, revision: Revision, span: &Span) -> bool {
         revision >= self.state.revision
             || self.check_unbroken(std::slice::from_ref(span), revision + 1).is_ok()

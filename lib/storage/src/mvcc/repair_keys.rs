@@ -1,5 +1,13 @@
 //! The steps of a repair (`repair.rs`) for gaps among the newest versions, and among the
 //! attachments of keys to leases.
+//!
+//! A gap in `Current`, the space of newest versions, is a span in which keys may be missing. They
+//! are taken from the *originals*, the store's own preserved states, or else asked of a peer. A gap
+//! in `LeaseKey` needs neither, because each version names its lease. `held` always has the spans
+//! of keys that this store holds.
+//!
+//! A *range tombstone* is a large deletion whose keys stay in `Current` until it is *expanded* into
+//! single deletions (`range_tombstones.rs`). So the keys that it hides have to be restored too.
 
 use bytes::Bytes;
 
@@ -57,10 +65,12 @@ impl<K: Kv> Store<K> {
         let due = self.overlay.gaps.of(Space::Current).find(|gap| self.repair.is_due(gap));
         let Some(gap) = due.cloned() else { return Ok(false) };
 
-        // These keys are sound elsewhere. An operator who deletes the lost range must not hit them.
+        // A part of the gap that this store does not hold is simply closed. Its keys are sound
+        // elsewhere, and an operator who deletes the lost range must not hit them.
         if let Some(foreign) = first_foreign(&gap.span, held) {
             self.close_keys(&foreign);
-            // A gap is not divided if there are too many.
+            // If the gap has changed, that was this step's work. It stays as it is if it would have
+            // to be divided while there are too many gaps.
             if !self.overlay.gaps.iter().any(|left| *left == gap) {
                 return Ok(true);
             }
@@ -72,7 +82,8 @@ impl<K: Kv> Store<K> {
 
         let State { revision, compacted, .. } = self.state;
         let mut parts = vec![(revision, span.clone())];
-        // A version that a range tombstone hides is in `Current`, too.
+        // A version that a range tombstone hides belongs in `Current` too. The peer finds it at the
+        // revision before the deletion, unless that deletion is compacted.
         for tombstone in self.overlay.tombstones.iter().rev() {
             if tombstone.position.main >= compacted {
                 parts.push((tombstone.position.main - 1, tombstone.span.intersection(&span)));
@@ -83,6 +94,7 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
+    /// Takes the answer about the keys of `span`. Returns whether it covers any part of that span.
     pub(super) fn take_keys(&mut self, span: Span, answer: Answer) -> Result<bool, StoreError> {
         let Some(span) = answer.covered(&span) else { return Ok(false) };
         self.restore_keys(&span, answer.changes.into_iter().map(|(change, _)| change))?;
@@ -125,9 +137,11 @@ impl<K: Kv> Store<K> {
         Ok(self.overlay.get_head(Space::Log, &LoggedChange::expanded_log_key(at, key))?.is_some())
     }
 
-    /// A key that a compacted range tombstone hides is not restored. So no expansion detaches it
-    /// from its lease, and the log will lack its deletion.
+    /// Deals with the keys of a repaired span that a compacted range tombstone hides, which are not
+    /// restored. No expansion will detach them from their leases, so this does. The log will lack
+    /// their deletions, so this records a gap there.
     fn forget_unrestored(&mut self, span: &Span) -> Result<(), StoreError> {
+        // The revision of each such tombstone, and its keys within the span.
         let mut deletions = Vec::new();
         for tombstone in self.overlay.tombstones.iter() {
             if tombstone.span.overlaps(span) && tombstone.position.main < self.state.compacted {
@@ -158,9 +172,11 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// Closes a gap in `Current`. A block of counts is counted again when its last gap is closed.
+    /// Closes a gap in `Current`. The keys there are counted again, in each block of
+    /// `key_counts.rs` that has no gap left.
     pub(super) fn close_keys(&mut self, span: &Span) {
         self.overlay.gaps.close(Space::Current, span);
+        // The count must fail in a block that still has a gap, so that the block keeps its number.
         let ignored = std::mem::replace(&mut self.overlay.ignored, Ignored::None);
         self.counts.recount(&mut self.overlay, span);
         self.overlay.ignored = ignored;
@@ -171,7 +187,8 @@ impl<K: Kv> Store<K> {
 
     /// Attaches the next keys to their leases again. Returns whether a gap in `LeaseKey` was due.
     pub(super) fn restore_attachments(&mut self) -> Result<bool, StoreError> {
-        // A key that is still missing may have a lease, whose end must wait for it.
+        // A key that is still missing may have a lease, whose end must wait for it. So the gap is
+        // closed only once all keys are back.
         let has_all_keys = self.overlay.gaps.of(Space::Current).next().is_none();
         if !self.overlay.gaps.of(Space::LeaseKey).any(|gap| has_all_keys || self.repair.is_due(gap)) {
             return Ok(false);
@@ -188,6 +205,7 @@ impl<K: Kv> Store<K> {
             }
         }
 
+        // After the last key, the next pass begins at the start.
         self.repair.next_attached = entries.last().map(|(key, _)| successor(key)).unwrap_or_default();
         if entries.is_empty() && has_all_keys {
             self.overlay.gaps.close(Space::LeaseKey, &Span::ALL);

@@ -2,6 +2,11 @@
 //!
 //! The store that answers keeps no state, and may be damaged itself. Then it answers as far as it
 //! can read, and the rest is asked of another.
+//!
+//! A question names data by what is the same in all stores: user keys, revisions, and *positions*,
+//! which are a revision with a sub-revision. An answer may cover only the beginning of what was
+//! asked, and says where it ends. The asker's own *originals*, its preserved stores, answer with
+//! the same code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,28 +55,35 @@ pub enum RepairAnswer {
 /// What a store asks for. `known` has the [`fingerprint`] of each entry that it has itself.
 #[derive(Clone, Debug)]
 pub(super) enum Question {
-    /// Versions by their positions, as of the asker's revision.
+    /// Single versions, by their positions.
     Versions(Vec<Wanted>),
-    /// The version of each key of `span`, from the first of the `parts` that has one.
+    /// The version of each key of `span`. Each of the `parts` is a revision and the keys to read at
+    /// it, and the first part in which a key exists gives its version. Further parts are for keys
+    /// that a range tombstone has deleted, and that the asker still needs for their events.
     Keys { span: Span, parts: Vec<(Revision, Span)>, known: Vec<u64> },
-    /// The changes of some `keys` in a span of `Log`.
+    /// The changes of some `keys` within `changes`, a span of `Log`. Only a store that has their
+    /// history from the revision `compacted` on may answer.
     Changes { changes: Span, keys: Span, compacted: Revision, known: Vec<u64> },
 }
 
 /// A version that an entry lacks.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
+    /// The space of the asker's entry. It is not sent, and means nothing in a decoded question.
     pub space: Space,
     /// Empty if the user key is not known.
     pub key: Bytes,
     pub position: Position,
 }
 
+/// The answer to any kind of [`Question`].
 #[derive(Debug, Default)]
 pub(super) struct Answer {
-    /// Each with the position of the version before it, if that was asked for.
+    /// The versions and deletions. For [`Question::Changes`], each comes with the position of the
+    /// key's previous version, if it has one.
     pub changes: Vec<(CopiedChange, Option<Position>)>,
-    /// Where the answer ends, if that is before the end of the question's span.
+    /// The first key of the question's `span` or `changes` that the answer does not cover; `None`
+    /// if it covers all.
     pub next: Option<Bytes>,
     /// Where the answered keys of [`Question::Changes`] end; `None` if they have no end.
     pub keys_end: Option<Bytes>,
@@ -188,6 +200,7 @@ impl Answer {
 
     fn encode(&self) -> Bytes {
         let mut out = Vec::new();
+        // An optional end is encoded as a span without a start.
         for end in [&self.next, &self.keys_end] {
             put_span(&mut out, &Span { start: Bytes::new(), end: end.clone() });
         }
@@ -224,7 +237,7 @@ impl Answer {
 
 impl<S: Reader> View<S> {
     /// Answers the question of a [`RepairStep::Ask`](super::RepairStep::Ask), for a store that has
-    /// the keys of `held`. The answer has about a megabyte at most, or one more version.
+    /// the keys of `held`. The answer ends with the version that reaches about a megabyte.
     #[doc(hidden)]
     pub fn answer_repair(&self, question: &Bytes, held: &[Span]) -> RepairAnswer {
         let Ok(question) = Question::decode(question) else { return RepairAnswer::Lacking };
@@ -247,6 +260,8 @@ impl<S: Reader> View<S> {
             }
             Question::Changes { changes, keys, compacted, known } => {
                 let from = revision_of(&changes.start);
+                // The first revision whose changes are not all in `Log` yet: that of a large
+                // deletion which is still being written out, or else the next revision.
                 let complete = self.tombstones.first_overlapping(&keys, from).unwrap_or(revision + 1);
                 if changes.end.as_ref().is_none_or(|end| *end > Position { main: complete, sub: 0 }.key()) {
                     return RepairAnswer::Later;
@@ -279,12 +294,14 @@ impl<S: Reader> View<S> {
                 }
                 let mut answer =
                     self.find_changes(within.clone(), keys.clone(), &known.iter().copied().collect());
+                // The original may end before the question does, and the answer must say so.
                 answer.next = answer.next.or(within.end);
                 answer.covered(changes).is_some().then_some(answer)
             }
         }
     }
 
+    /// Those of the wanted versions that can be read and fit into an answer; `None` if none can.
     fn find_versions(&self, wanted: &[Wanted]) -> Option<Answer> {
         let mut answer = Answer::default();
         let mut bytes = 0;
@@ -316,6 +333,7 @@ impl<S: Reader> View<S> {
         newest_version(reader, key).ok()?.filter(|version| version.position == position)
     }
 
+    /// Answers [`Question::Keys`]. A part that is not read to its end shortens the whole answer.
     fn find_keys(&self, mut span: Span, parts: &[(Revision, Span)], known: &BTreeSet<u64>) -> Answer {
         let mut found = BTreeMap::new();
         for (revision, part) in parts {
@@ -379,6 +397,7 @@ impl<S: Reader> View<S> {
         })
     }
 
+    /// Answers [`Question::Changes`], as far as the changes can be read.
     fn find_changes(&self, changes: Span, keys: Span, known: &BTreeSet<u64>) -> Answer {
         let mut answer = Answer { next: Some(changes.start.clone()), ..Answer::default() };
         // After a failure, the changes before `next` are complete.
@@ -401,7 +420,7 @@ impl<S: Reader> View<S> {
             if keys.contains(key) && !known.contains(&fingerprint(key, position)) {
                 let version = match (change.deleted, &change.version) {
                     (true, _) => None,
-                    // The change of a first version has none of it.
+                    // `Log` does not keep a key's first version, so the asker needs no value.
                     (false, None) => Some(written_version(&HeadReader(&self.snapshot), &change)?),
                     (false, Some(_)) => Some(written_version(&self.snapshot, &change)?),
                 };
@@ -419,7 +438,7 @@ impl<S: Reader> View<S> {
         Ok(())
     }
 
-    /// Whether an error that may pass hides some of the history that a question is about.
+    /// Whether a read error that may pass hides some of the history that a question is about.
     pub(super) fn may_answer_later(&self, question: &Question) -> bool {
         match question {
             Question::Versions(wanted) => wanted.iter().any(|wanted| {

@@ -1,7 +1,9 @@
 //! Reads what a store has lost from the originals that its engine keeps ([`Kv::originals`]).
 //!
-//! An original is the whole store as it was just before blocks were cut out, and the error that
-//! hid them may have passed since. It is tried before any peer, and again with each retry.
+//! An original is the whole store as it was just before blocks were cut out, and the error that hid
+//! them may have passed since. It is tried before any peer, and again with each retry. Each such
+//! *excision* may set another original aside, and leaves *gaps* in the store: the spans in which
+//! entries may be missing.
 //!
 //! # Versions and changes
 //! These are the same at all times, so any original answers questions about them as a peer does.
@@ -25,7 +27,7 @@ use super::{
 };
 use crate::kv::{Direction, Kv, Reader, Space, Span, successor};
 
-/// The keys and the bytes that a step reads from one original.
+/// The most keys and bytes that a step reads from one original.
 const STEP_KEYS: usize = 1_024;
 const STEP_BYTES: usize = 1 << 20;
 
@@ -35,7 +37,7 @@ pub(super) struct OriginalKeys {
     pub span: Span,
     /// The newest versions that were not deleted since.
     pub versions: Vec<CopiedChange>,
-    /// Whether the span has had no other keys.
+    /// Whether the span has had no other keys, so that its gap can be closed.
     pub is_complete: bool,
 }
 
@@ -49,6 +51,7 @@ impl<K: Kv> Store<K> {
     /// Whether an original may still answer a question about history, once its read errors end.
     pub(super) fn may_originals_answer(&self, question: &Question) -> bool {
         let mut originals = (0..self.overlay.engine.originals()).map(|age| self.original(age));
+        // An original that cannot be opened now may have the answer, too.
         originals.any(|original| original.is_none_or(|view| view.may_answer_later(question)))
     }
 
@@ -67,6 +70,8 @@ impl<K: Kv> Store<K> {
     /// Reads the beginning of a span within a gap. `None` if the newest original cannot be opened.
     pub(super) fn keys_of_originals(&self, mut span: Span) -> Result<Option<OriginalKeys>, StoreError> {
         let mut deletions = self.deletions_within(&span)?;
+        // Each key with its version in the newest original that has it; `None` if it was deleted
+        // since.
         let mut found = BTreeMap::new();
         let mut is_complete = false;
         for age in 0..self.overlay.engine.originals() {
@@ -77,6 +82,7 @@ impl<K: Kv> Store<K> {
                 break;
             };
 
+            // Both calls may shorten the span, so that one verdict holds for all of it.
             let is_in_gap = limit_to_one_side(&mut span, &original.snapshot.gaps);
             let Some(versions) = read_beginning::<K>(&original.snapshot.inner, &mut span) else { break };
             for (key, version) in versions {
@@ -84,6 +90,8 @@ impl<K: Kv> Store<K> {
                 // A newer original decides, also if its version was deleted.
                 found.entry(key).or_insert(if is_deleted { None } else { Some(version) });
             }
+            // Within a gap of this original, the next older one may have further keys. The
+            // deletions that this one has recorded apply to them.
             is_complete = !is_in_gap;
             if is_complete || add_deletions(&original.snapshot.inner, &span, &mut deletions).is_err() {
                 break;
@@ -93,7 +101,8 @@ impl<K: Kv> Store<K> {
         let mut versions = Vec::new();
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
             let Some(version) = version else { continue };
-            // A salvage may have lost the lease.
+            // A key whose lease is gone is not restored. No record need say so: a salvage may have
+            // lost the lease.
             let lacks_lease = version.lease != 0 && !self.has_lease(version.lease)?;
             if !lacks_lease || self.is_being_deleted(&key, &version)? {
                 versions.push(CopiedChange { key, position: version.position, version: Some(version) });
@@ -112,12 +121,14 @@ impl<K: Kv> Store<K> {
     /// The original of this age, where 0 is the newest; `None` if it cannot be used.
     pub(super) fn original(&self, age: usize) -> Option<View<K::Snapshot>> {
         let view = View::of(self.overlay.engine.original(age)?).ok()?;
-        // A salvage may have left out the newest tables.
+        // A salvage may have left out the store's newest tables. An original that is then ahead of
+        // the store must not be used.
         (view.state.applied_index <= self.state.applied_index).then_some(view)
     }
 }
 
-/// Shortens a span until it is all within a gap, or all outside of them. Returns which it is.
+/// Shortens a span until it is all within a gap, or all outside of them. Returns `true` if it is
+/// within one.
 fn limit_to_one_side(span: &mut Span, gaps: &Gaps) -> bool {
     let Some(gap) = gaps.of(Space::Current).find(|gap| gap.span.overlaps(span)) else { return false };
     if gap.span.contains(&span.start) {
@@ -134,12 +145,15 @@ fn read_beginning<K: Kv>(original: &K::Snapshot, span: &mut Span) -> Option<Vec<
     if let Some(versions) = read_versions(original, span) {
         return Some(versions);
     }
-    // The error may be that of a later block of another table.
+    // The error may be that of a later block of another table. So the read is tried again, only up
+    // to the next boundary of a block.
     let end = K::next_block(original, Space::Current, &span.start);
     *span = span.intersection(&Span { start: Bytes::new(), end });
     read_versions(original, span)
 }
 
+/// One attempt of [`read_beginning`]. It stops at the limits of a step, or before the first key
+/// that cannot be read. `None` if it fails before it has read anything.
 fn read_versions(original: &impl Reader, span: &mut Span) -> Option<Vec<(Bytes, Version)>> {
     let mut versions: Vec<(Bytes, Version)> = Vec::new();
     let mut bytes = 0;

@@ -1,4 +1,13 @@
 //! How far the repair of a store has come (`repair.rs`).
+//!
+//! A repair goes in small steps, and this state connects them. It deals with *damaged values*, and
+//! with *gaps*, the spans in which entries may be missing. Where it needs data, it tries the
+//! *originals*, the store's own preserved states, and then puts a *question* to the peers. What
+//! nobody can answer is *postponed* until the next retry.
+//!
+//! The engine's space `Current` has the newest versions, and `Log` the changes, each with a pointer
+//! to the previous version of its key. That version is in `Log` or in `Past`. `Milestone` has
+//! copies of some pointers.
 
 use std::collections::BTreeSet;
 
@@ -10,37 +19,43 @@ use crate::kv::{Space, Span};
 /// The progress of the repair. A restart loses it, and the repair begins again.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repair {
-    /// The keys that the store had at the last step.
+    /// The spans of keys that the store held at the last step.
     pub held: Vec<Span>,
     /// The open question. No other step is taken until it is answered or postponed.
     pub asked: Option<Question>,
-    /// The last damaged value that was tried.
+    /// The space and key of the last damaged value that was tried in vain. The round over the
+    /// values goes on after it, or from the start for `None`.
     pub last_value: Option<(Space, Bytes)>,
     /// Whether damaged values have been found since the last question about values was made.
     pub has_new_values: bool,
-    /// The damaged values for which no answer was to be had just now.
+    /// The damaged values of the question that was last postponed, until a step has reviewed them.
     pub unanswered: Vec<(Space, Bytes)>,
-    /// The gaps for which no answer was to be had.
+    /// The gaps for which no answer was to be had. They are left alone until a retry.
     pub postponed: Vec<Gap>,
     /// The compacted revision when they were last tried. A compaction may end their damage.
     pub retried_at: Revision,
     /// While `Log` has a gap, the revision below which the store gives no history to anybody. No
     /// hold keeps the sweep from passing that part of the gap.
     pub given_up_below: Revision,
+    /// The work on a gap in `Log`, if it has begun (`repair_changes.rs`).
     pub fill: Option<Fill>,
-    /// The next key of the walk over `Current` for the attachments.
+    /// The next key of the pass over `Current` that attaches keys to their leases again.
     pub next_attached: Bytes,
+    /// The work on the gaps in `Past` and `Milestone`, if it has begun (`repair_walk.rs`).
     pub walk: Option<Walk>,
     /// The next key to look for in the originals.
     pub next_original: Bytes,
-    /// Whether they have been tried for all gaps.
+    /// Whether the originals have been tried for all gaps in `Current`.
     pub has_read_originals: bool,
+    /// The search that is under way, if any (`repair_values.rs`).
     pub search: Option<PointerSearch>,
-    /// Whether the last walk could not look for orphans.
+    /// Whether other gaps have kept the last walk from looking for *orphans*: compacted versions
+    /// that the sweep has left, because the changes that pointed to them were lost.
     pub has_orphans: bool,
 }
 
-/// A walk over `Log` for the pointers to compacted versions whose values cannot be read.
+/// A pass over `Log` for the pointers to compacted versions whose values cannot be read. A version
+/// without any pointer is not needed, and is removed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PointerSearch {
     /// The entries to which no pointer has been found yet.
@@ -56,36 +71,40 @@ pub(super) struct Fill {
     pub gap: Gap,
     /// The revision from which the history was kept when the last question was asked.
     pub from: Revision,
-    /// The part of the gap from there on.
+    /// The part of the gap from that revision on, as a span of `Log`.
     pub changes: Span,
-    /// The next key of `changes` for the first of `keys`.
+    /// The key of `Log` within `changes` at which the next question about the first of `keys`
+    /// begins.
     pub next: Bytes,
     /// The spans of keys whose changes are still to be fetched.
     pub keys: Vec<Span>,
 }
 
-/// A walk over `Log` for these gaps of `Past` and `Milestone`.
+/// A walk over `Log` that follows each pointer, to close gaps of `Past` and `Milestone`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Walk {
+    /// The gaps that it is for. If they change, it begins anew.
     pub gaps: Vec<Gap>,
     /// The revision from which the history will be whole. It never falls.
     pub from: Revision,
     /// The key of `Log` at which the next step begins.
     pub next: Bytes,
-    /// Where it continues if the question about its present step is postponed.
+    /// Where it continues if the question about its present step is postponed; `None` if the open
+    /// question is not from this walk.
     pub after_step: Option<Bytes>,
     /// If only compacted history needs some versions of that question, the first revision whose
     /// history is whole without them.
     pub whole_from: Option<Revision>,
     /// Whether `Log` had no gap when it began, and it has postponed no question.
     pub is_complete: bool,
-    /// The next of the swept changes, among which it looks for orphans at its end.
+    /// At its end, it looks for orphans among the swept changes. This is the key of the next one.
     pub next_swept: Bytes,
 }
 
 impl Repair {
-    /// Tries the gaps again if the store has other keys now. An operation must not pass a postponed
-    /// gap of keys that were dropped: that would break a history which other stores have whole.
+    /// Notes the spans that the store holds. If they have changed, all gaps are tried again, which
+    /// closes those of keys that were dropped. An operation must not pass such a gap: that would
+    /// break a history which other stores have whole.
     pub fn hold(&mut self, held: &[Span]) {
         if self.held == held {
             return;
@@ -96,6 +115,7 @@ impl Repair {
         self.postponed.clear();
     }
 
+    /// Begins the round over the damaged values again.
     pub fn recheck_values(&mut self) {
         self.last_value = None;
     }
@@ -121,6 +141,7 @@ impl Repair {
         }
     }
 
+    /// Whether a gap is to be worked on, because it is not postponed.
     pub fn is_due(&self, gap: &Gap) -> bool {
         !self.postponed.contains(gap)
     }

@@ -1,5 +1,13 @@
 //! The steps of a repair (`repair.rs`) for damaged values, and for versions that are asked for by
 //! their positions.
+//!
+//! An entry with a damaged value still has its *head*, which gives the position of its version: the
+//! revision and sub-revision. A peer is asked for the version at that position, and its value is
+//! written behind the head again.
+//!
+//! A compacted version is a special case. The sweep finds it only through the pointer in the change
+//! that superseded it. If that change was lost, the version stays for ever, and no peer has it any
+//! more. It is then removed, instead of repaired.
 
 use std::ops::Bound;
 
@@ -20,14 +28,15 @@ use crate::kv::{Direction, Head, Kv, Reader as _, Space, Span, successor};
 /// What can be read of an entry whose value is damaged.
 pub(super) struct DamagedEntry {
     pub head: Head,
-    /// Empty for an entry of `Past`, which does not have it.
+    /// The user key. It is empty for an entry of `Past`, which does not have it.
     pub user_key: Bytes,
-    /// Without its value.
+    /// The version, without its value.
     pub version: Version,
 }
 
 impl<K: Kv> Store<K> {
-    /// Takes a step of the search for pointers. At its end, the entries without one are removed.
+    /// Takes a step of the search for pointers that [`Store::review_unanswered`] has begun. At its
+    /// end, the entries to which none leads are removed. Returns whether there was a search.
     pub(super) fn search_pointers(&mut self) -> Result<bool, StoreError> {
         let Some(mut search) = self.repair.search.take() else { return Ok(false) };
         let rest = Span { start: search.next.clone(), end: None };
@@ -35,7 +44,7 @@ impl<K: Kv> Store<K> {
             self.overlay.scan_heads(Space::Log, rest.clone(), Direction::Forward).take(STEP_ENTRIES);
         let entries = entries.collect::<Result<Vec<_>, _>>()?;
         if self.overlay.gaps.check(Space::Log, &rest).is_err() {
-            // A lost change may point to any of them.
+            // A lost change may point to any of the entries, so the search is dropped.
             return Ok(true);
         }
 
@@ -60,10 +69,13 @@ impl<K: Kv> Store<K> {
         Ok(true)
     }
 
-    /// The sweep never removes a version whose pointer was lost, and nobody else has kept it. So a
-    /// compacted one that nobody has supplied is removed, and the walk for a gap finds out whether
-    /// a pointer still leads there. If its error may pass, that has to be known first.
+    /// Removes the compacted versions among the values that nobody has supplied. The sweep never
+    /// removes a version whose pointer was lost, and nobody else has kept it. The walk for the gap
+    /// that this leaves (`repair_walk.rs`) finds out whether a pointer still leads there. If the
+    /// version's error may pass, it could still be read later, so a search has to rule out such a
+    /// pointer first.
     fn review_unanswered(&mut self) -> Result<(), StoreError> {
+        // The sweep is done with the revisions below this one.
         let passed = self.state.compacted.min(self.state.swept.main);
         let mut search = PointerSearch { next: revisions(passed, passed).start, ..PointerSearch::default() };
 
@@ -103,6 +115,7 @@ impl<K: Kv> Store<K> {
         })
     }
 
+    /// Removes a compacted version, and records a gap, because a pointer may still lead there.
     fn give_up_compacted(&mut self, space: Space, key: Bytes) {
         let revision = revision_of(&key);
         let compacted = self.state.compacted;
@@ -115,7 +128,8 @@ impl<K: Kv> Store<K> {
         self.values.remove(space, key);
     }
 
-    /// Drops the next values that are no longer damaged, and asks for the others.
+    /// Goes on with the list of damaged values: drops those that are no longer damaged, and asks
+    /// for the others. Returns whether there was any work.
     pub(super) fn check_values(&mut self) -> Result<bool, StoreError> {
         self.review_unanswered()?;
         if self.repair.search.is_some() {
@@ -138,6 +152,7 @@ impl<K: Kv> Store<K> {
         }
 
         self.repair.asked = (!wanted.is_empty()).then_some(Question::Versions(wanted));
+        // The walk asks the same kind of question. This marks the open one as not its own.
         if let Some(walk) = &mut self.repair.walk {
             walk.after_step = None;
         }
@@ -150,7 +165,8 @@ impl<K: Kv> Store<K> {
         space: Space,
         key: &Bytes,
     ) -> Result<Option<DamagedEntry>, StoreError> {
-        // The overlay may have a copy of what the engine has lost.
+        // This reads the engine itself, because the overlay's cache may have what the engine has
+        // lost.
         let engine = &self.overlay.engine;
         let Some(head) = engine.get_head(space, key)?.filter(|head| head.omitted_bytes > 0) else {
             return Ok(None);
@@ -174,6 +190,8 @@ impl<K: Kv> Store<K> {
         Ok(Some(DamagedEntry { head, user_key, version }))
     }
 
+    /// Takes the answer to a question about versions. Returns whether it had any of the wanted
+    /// ones.
     pub(super) fn take_versions(&mut self, wanted: &[Wanted], answer: Answer) -> Result<bool, StoreError> {
         let mut is_useful = false;
         for (CopiedChange { position, version, .. }, _) in answer.changes {
@@ -186,8 +204,8 @@ impl<K: Kv> Store<K> {
         Ok(is_useful)
     }
 
-    /// Writes the value of a version wherever it is damaged. Returns whether it was anywhere.
-    /// `user_key` is empty if it is not known.
+    /// Writes the value of a version wherever it is damaged. Returns whether it has restored any
+    /// entry. `user_key` is empty if it is not known.
     pub(super) fn restore_value(&mut self, user_key: &Bytes, version: &Version) -> Result<bool, StoreError> {
         let at = version.position.key();
         let bare = Version { value: Bytes::new(), ..version.clone() };
@@ -208,6 +226,8 @@ impl<K: Kv> Store<K> {
         Ok(self.restored > restored_before)
     }
 
+    /// Writes a version that was asked for: as the value of damaged entries, or, if the walk has
+    /// asked, as the whole entry to which a pointer leads in vain.
     fn restore_version(&mut self, wanted: &Wanted, version: &Version) -> Result<(), StoreError> {
         self.restore_value(&wanted.key, version)?;
         let at = version.position.key();
@@ -220,12 +240,13 @@ impl<K: Kv> Store<K> {
                 &wanted.key,
                 version,
             );
+            // An entry of `Past` is encoded like one of `Current`.
             let (_, entry) = if wanted.space == Space::Log { put.logged } else { put.current };
             self.overlay.put(wanted.space, at, entry);
             self.restored += 1;
         } else if !is_walked && self.values.entries.contains(&wanted.entry()) {
-            // It is gone by now, or the answer does not fit. Neither must be asked for again at
-            // once.
+            // The value is still listed: its entry is gone by now, or the answer does not fit. In
+            // neither case must it be asked for again at once.
             self.repair.pass_value(Some(wanted.entry()));
         }
         Ok(())

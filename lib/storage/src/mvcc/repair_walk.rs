@@ -1,5 +1,10 @@
 //! Closes the gaps of `Past` and `Milestone` with a walk over `Log` (`repair.rs`).
 //!
+//! Each change in `Log` has a pointer to the previous version of its key, which is in `Log` or in
+//! `Past`. A gap of `Past` says that some pointers may lead to nothing, and the walk asks the peers
+//! for those versions. A milestone is a copy of a pointer, so the walk writes lost ones again by
+//! itself.
+//!
 //! The walk follows the pointer of every change that is not compacted, or that a hold keeps. At its
 //! end it removes the *orphans* of `Log`: compacted versions that the sweep has left, because the
 //! changes that superseded them were lost. The quota would count them for ever. Orphans in `Past`
@@ -21,7 +26,8 @@ use super::{
 use crate::kv::{Direction, Kv, Reader as _, Space, Span, successor};
 
 impl<K: Kv> Store<K> {
-    /// Restores the milestones of the next changes, and asks for the versions to which they point.
+    /// Restores the milestones of the next changes, and asks for the missing versions to which they
+    /// point. `held` has the spans of this store's keys. Returns whether any gap was due.
     pub(super) fn walk_history(&mut self, held: &[Span]) -> Result<bool, StoreError> {
         let compacted = self.state.compacted;
         let gaps = self.overlay.gaps.iter().filter(|gap| matches!(gap.space, Space::Past | Space::Milestone));
@@ -33,13 +39,14 @@ impl<K: Kv> Store<K> {
         let is_complete = self.overlay.gaps.of(Space::Log).next().is_none();
         let begun = Walk { gaps: gaps.clone(), is_complete, ..Walk::default() };
         let mut walk = self.repair.walk.take().filter(|walk| walk.gaps == gaps).unwrap_or(begun);
-        // The history has a break before the `until` of a gap.
+        // Lost keys were given up before the `until` of a gap, so earlier history is not restored.
         let from = gaps.iter().map(|gap| gap.until).fold(self.kept_from()?, Revision::max);
         walk.from = walk.from.max(from);
 
         let rest = Span { start: walk.next.clone().max(revisions(walk.from, walk.from).start), end: None };
         let entries = self.overlay.scan_heads(Space::Log, rest, Direction::Forward).take(STEP_ENTRIES);
         let mut wanted = Vec::new();
+        // The key of `Log` after this step; `None` if the walk has reached the end.
         let mut next = None;
         walk.whole_from = None;
         for entry in entries.collect::<Result<Vec<_>, _>>()? {
@@ -48,7 +55,8 @@ impl<K: Kv> Store<K> {
             if held.iter().any(|span| span.contains(&change.key))
                 && let Some(version) = self.follow_pointer(&change, walk.from)?
             {
-                // A revision needs the versions that it has written itself, but no earlier ones.
+                // The first revision from which the history could do without this version. It needs
+                // no previous versions, except for those that it has written itself.
                 let whole_from = change.position.main.max(version.position.main + 1);
                 if whole_from <= compacted {
                     walk.whole_from = walk.whole_from.max(Some(whole_from));
@@ -62,6 +70,7 @@ impl<K: Kv> Store<K> {
 
         match next {
             None if walk.is_complete => self.end_walk(walk, held)?,
+            // The walk has missed some pointers or versions, so the gaps stay.
             None => self.repair.postponed.extend(gaps),
             Some(next) => {
                 if wanted.is_empty() {
@@ -94,11 +103,12 @@ impl<K: Kv> Store<K> {
         }
 
         let space = if pointer.in_past { Space::Past } else { Space::Log };
+        // A change at `from` needs its previous version only if that is of the same revision.
         let is_needed = change.position.main > from || revision_of(&at) == change.position.main;
         let is_missing = is_needed
             && pointer != COMPACTED_VERSION
             && self.overlay.gaps.contains(Space::Past, &at)
-            // A change in a gap of `Log` comes with its own pointer.
+            // A change in a gap of `Log` is fetched with that gap, and so gets its own pointer.
             && (pointer.in_past || !self.overlay.gaps.contains(Space::Log, &at))
             && self.overlay.get_head(space, &at)?.is_none();
         Ok(is_missing.then(|| Wanted { space, key: change.key.clone(), position: pointer.position }))
@@ -109,8 +119,8 @@ impl<K: Kv> Store<K> {
         // The walk has restored nothing that only earlier history needs, so no hold can use that.
         self.record_base(&Span::ALL, walk.from)?;
 
-        // Other gaps hide the versions at that revision. They would also put off the count
-        // that has to follow the removal.
+        // Orphans are judged by the versions at `walk.from`, which other gaps may hide. Those would
+        // also put off the new count of the store's size, which has to follow the removal.
         let is_other = |gap: &Gap| gap.space != Space::LeaseKey && !walk.gaps.contains(gap);
         self.repair.has_orphans = self.overlay.gaps.iter().any(is_other);
         if !self.repair.has_orphans && self.remove_orphans(&mut walk, held)? {
@@ -145,6 +155,7 @@ impl<K: Kv> Store<K> {
             if !held.iter().any(|span| span.contains(&key)) {
                 continue;
             }
+            // A swept entry is needed only if it has the version that its key had at `walk.from`.
             let found = self.overlay.live().without_values(|reader| version_at(reader, &key, walk.from));
             let is_orphan = found.is_ok_and(|found| found.is_none_or(|version| version.position != position));
             if is_orphan {

@@ -3,6 +3,13 @@
 //! A key whose newest version is lost is left out with all its history. Where an older version or a
 //! change is lost, the new store is compacted up to the revision from which its history is whole.
 //! So a client is told that the past is compacted, and never gets a past with a hole.
+//!
+//! [`View::salvage`] does that, by writing each readable change into an empty store. If whole
+//! tables are broken, [`Store::open_remains`] and [`Store::reconcile`] first make what is left
+//! usable.
+//!
+//! The space `Current` has the newest version of each key. `Log` has the changes, each with a
+//! pointer to the previous version. A *gap* is a span in which entries may be missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +45,8 @@ impl<K: Kv> Store<K> {
     pub fn open_remains(mut engine: K) -> Result<Self, StoreError> {
         restore_first_fence(&mut engine)?;
         let (state, tombstones) = load_state(&engine)?;
+        // The store would refuse to open if the list of gaps were lost while the state announces
+        // one.
         if state.has_gaps && engine.get(Space::Meta, &GAPS_KEY)?.is_none() {
             let mut batch = Batch::default();
             let without_gaps = State { has_gaps: false, ..state };
@@ -48,8 +57,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Makes the revision and the leases fit the keys, after entries of these `lost` spaces have
-    /// become older or absent. Returns whether the revision has fitted, and the words for each
-    /// loss. All other damage must have been reviewed.
+    /// become older or absent. Returns whether the revision was high enough already, and a
+    /// description of each loss. All other damage must have been reviewed.
     ///
     /// # Errors
     /// When the engine fails.
@@ -80,6 +89,7 @@ impl<K: Kv> Store<K> {
             words.push(LOST_STATE.to_owned());
         }
 
+        // A lease that keys name and that is gone is granted again.
         leases.retain(|id| matches!(reader.get(Space::Lease, &lease_key(*id)), Ok(None)));
         for id in &leases {
             let lease = Lease { ttl_seconds: LOST_TTL_SECONDS, remaining_seconds: None };
@@ -92,6 +102,8 @@ impl<K: Kv> Store<K> {
             ));
         }
 
+        // The history may not fit the keys any more. With a gap over all of it, the salvage keeps
+        // none.
         if lost.iter().any(|(space, _)| ![Space::Lease, Space::LeaseKey, Space::Count].contains(space)) {
             self.overlay.gaps.add(Space::Log, revisions(0, self.state.revision + 1), 0);
         }
@@ -101,8 +113,8 @@ impl<K: Kv> Store<K> {
 }
 
 impl<S: Reader> View<S> {
-    /// Fills an empty engine with all of this view that can be read. Returns its store, and the
-    /// words for each part that is left out.
+    /// Fills an empty engine with all of this view that can be read. Returns its store, and a
+    /// description of each part that is left out.
     ///
     /// # Errors
     /// When an engine fails, or this view has damaged blocks that are not recorded as gaps. Also
@@ -121,11 +133,14 @@ impl<S: Reader> View<S> {
         state.swept = Position { main: compacted + 1, sub: 0 };
 
         let reader = &self.snapshot.inner;
+        // First the changes from the new compacted revision on are written, in their order.
         for change in self.changes_from(compacted) {
             let change = change?;
             if lost.contains(&change.key) {
                 continue;
             }
+            // A version from before that revision is needed if the key still had it there. It is
+            // written just before the change that supersedes it.
             let is_base = |at: Position| at.main < compacted && change.position.main > compacted;
             if let Some(pointer) = change.previous
                 && pointer != COMPACTED_VERSION
@@ -137,6 +152,7 @@ impl<S: Reader> View<S> {
             target.add(&change.key, change.position, version)?;
         }
 
+        // Then follow the keys that have not changed since before that revision.
         for entry in reader.scan_heads(Space::Current, Span::ALL, Direction::Forward) {
             let (key, head) = entry?;
             let position = Version::decode_position(&head.bytes).map_err(damaged(Space::Current))?;
@@ -177,6 +193,7 @@ impl<S: Reader> View<S> {
         let mut whole_from = ends.map(|end| revision_of(end)).fold(self.state.compacted, Revision::max);
 
         let reader = &self.snapshot.inner;
+        // The keys whose last put so far cannot be read, each with the revision of that put.
         let mut lost_at = BTreeMap::new();
         for change in self.changes_from(whole_from) {
             let change = change?;
@@ -184,6 +201,8 @@ impl<S: Reader> View<S> {
             let was_lost = lost_at.remove(&change.key).is_some();
             if let Some(pointer) = change.previous.filter(|pointer| *pointer != COMPACTED_VERSION) {
                 if if_sound(superseded_version(reader, pointer))?.is_none() {
+                    // Changes at the compacted revision need no previous versions, except for those
+                    // of the same revision. In that case the history begins one later.
                     whole_from = whole_from.max(main + Revision::from(pointer.position.main == main));
                 }
             } else if was_lost {
@@ -242,6 +261,7 @@ struct Target<K> {
 }
 
 impl<K: Kv> Target<K> {
+    /// Writes the next change of a key: a version, or a deletion for `None`.
     fn add(&mut self, key: &[u8], position: Position, version: Option<Version>) -> Result<(), StoreError> {
         let key = Bytes::copy_from_slice(key);
         let store = &mut self.store;

@@ -1,4 +1,8 @@
 //! The versions that a copy outside the cluster sends to a damaged store (`repair_from_copy.rs`).
+//!
+//! The damaged store lists the spans in which it has lost keys. A view of the copy, such as a
+//! backup or a standby, reads these spans at one revision, and the result is a [`Supply`]. The
+//! damaged store checks it before use, because it comes from outside.
 
 use super::{
     KEY_BYTES_MAX, KeyChange, KeyValue, Revision, StoreError, View,
@@ -12,7 +16,7 @@ use crate::kv::{Reader, Span};
 const SUPPLY_BYTES: usize = 256 << 10;
 /// What a key counts beside its name and value.
 const ENTRY_BYTES: usize = 64;
-/// The ends of a gap may be a little longer than a user's key.
+/// The longest bound of a span. Those of a lost range may be a little longer than a user's key.
 const BOUND_BYTES_MAX: usize = KEY_BYTES_MAX + 16;
 
 /// All keys that some spans had at a revision.
@@ -28,7 +32,8 @@ pub struct Supply {
 }
 
 impl Supply {
-    /// Fails unless a store at `own_revision` can take this.
+    /// Fails unless the supply is well-formed, and not newer than `own_revision`, the revision of
+    /// the store that takes it.
     pub(super) fn check(&self, own_revision: Revision) -> Result<(), StoreError> {
         let is_short = |bound: &bytes::Bytes| bound.len() <= BOUND_BYTES_MAX;
         let is_valid_span = |Span { start, end }: &Span| {
@@ -63,8 +68,9 @@ pub(super) fn version_of(change: &KeyChange) -> Version {
 }
 
 impl<S: Reader> View<S> {
-    /// Reads the beginning of the spans that [`Store::lost_keys`](super::Store::lost_keys) has
-    /// given at another store. The next supply begins where the last span of this one ends.
+    /// Reads the spans that [`Store::lost_keys`](super::Store::lost_keys) has given at another
+    /// store, as far as they fit into one supply. The next supply begins where the last span of
+    /// this one ends.
     ///
     /// # Errors
     /// When the view lacks the revision, or cannot be read.
@@ -75,6 +81,8 @@ impl<S: Reader> View<S> {
         let mut bytes = 0;
         let reader = self.live();
         for span in lost {
+            // Keys that did not exist at the revision come without a version. They count towards
+            // the size too, which bounds the work.
             for entry in keys_with_versions_at(&reader, span, revision) {
                 let (key, version) = entry?;
                 let value_bytes = version.as_ref().map_or(0, |version| version.value.len());
