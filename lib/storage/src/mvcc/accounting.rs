@@ -1,5 +1,12 @@
 //! The bytes that each version, deletion and lease adds to the size that a quota counts, and their
 //! count in a whole snapshot. `quota.rs` has the rules.
+//!
+//! The store keeps a running sum of these bytes. When it has none, a [`Recount`] reads them from a
+//! snapshot in small steps. `sizes.rs` uses the same steps for the sizes of spans.
+//!
+//! A key's newest version is in `Current`. `Log` has each change, with the version that it wrote
+//! unless that was the key's first. `Past` has the superseded versions that `Log` lacks. Only the
+//! *heads* of entries are read, which lack large values but tell their length, `omitted_bytes`.
 
 use std::{fmt, panic::AssertUnwindSafe, sync::Arc};
 
@@ -58,32 +65,36 @@ pub(super) fn superseded_bytes(
     }
 }
 
+/// What an encoded version counts, without any part of its value that was not read. `space` is for
+/// the error.
 fn encoded_bytes(key: &[u8], space: Space, version: Bytes) -> Result<i64, StoreError> {
     Ok(version_bytes(key, &Version::decode_current(version).map_err(damaged(space))?))
 }
 
-/// What the store knows about the sum, which is in the overlay.
+/// What the store knows about its running sum. The sum itself is `Overlay::sum_bytes`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sizing {
-    /// The part of the content that the sum lacks.
+    /// The count of the content that the sum still lacks; `None` if the sum is complete.
     pub recount: Option<Recount>,
     /// The sum in the engine, if that is valid.
     pub stored: Option<u64>,
-    /// The size at the last compaction, until the sweep is done.
+    /// The size at the last compaction, until the sweep is done. New data up to that size does not
+    /// count meanwhile.
     pub ceiling: Option<u64>,
     /// The count of spans that is under way (`sizes.rs`).
     pub census: Option<(Recount, Census)>,
 }
 
-/// Takes the bytes that an entry counts for a key.
+/// A callback that gets a user key, and the bytes that an entry counts for it.
 type Visit<'v> = &'v mut dyn FnMut(&[u8], i64);
 
-/// Counts the next entries of a snapshot. A closure, because the store cannot name that type.
+/// Runs [`count`] on a snapshot, for at most so many entries. It is a closure, because the store
+/// cannot name the type of the snapshot.
 type CountStep = dyn Fn(&mut Cursor, usize, Visit<'_>) -> Result<i64, StoreError> + Send + Sync;
 
 /// A count in progress.
 pub(super) struct Recount {
-    /// A snapshot never changes, so a panic cannot leave it broken.
+    /// The closure is unwind-safe: its snapshot never changes, so a panic cannot leave it broken.
     step: AssertUnwindSafe<Arc<CountStep>>,
     cursor: Cursor,
 }
@@ -115,7 +126,7 @@ impl Recount {
         Self { step: AssertUnwindSafe(Arc::new(step)), cursor: Cursor::default() }
     }
 
-    /// The bytes of the next `entries_max` entries at most.
+    /// Counts up to `entries_max` further entries, and returns their bytes.
     pub fn advance(&mut self, entries_max: usize, visit: Visit<'_>) -> Result<i64, StoreError> {
         (self.step)(&mut self.cursor, entries_max, visit)
     }
@@ -148,6 +159,7 @@ pub(super) fn count(
 ) -> Result<i64, StoreError> {
     let mut sum = 0;
     let mut entries = 0;
+    // The bytes that this step has read, roughly.
     let mut read = 0;
     while let Some(&space) = SPACES.get(cursor.spaces) {
         let rest = Span { start: cursor.next.clone(), end: None };
@@ -201,12 +213,15 @@ fn entry_bytes(
             }
             let own =
                 if change.deleted { deletion_bytes(&change.key) } else { logged_version_bytes(&change)? };
+            // An entry of `Past` lacks its user key, so it is counted with the change that points
+            // to it.
             let past = match change.previous {
                 Some(pointer) if pointer.in_past => superseded_bytes(reader, &change.key, pointer)?,
                 _ => 0,
             };
             (change.key, own + past)
         }
+        // A lease belongs to no key, and is not visited.
         _ => return Ok(LEASE_BYTES),
     };
     visit(&key, bytes);

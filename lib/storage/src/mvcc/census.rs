@@ -1,4 +1,9 @@
 //! The sums of neighbouring spans, and a sample of their keys in which every byte has the same chance.
+//!
+//! Both measure the bytes that a quota counts, and `sizes.rs` fills them. The sums give the exact
+//! sizes of spans, such as shards. The sample shows where to cut a span into pieces of about equal
+//! size. For that, the bytes of all entries are laid end to end, and *points* are spread over them.
+//! A key is in the sample if any point falls on its bytes.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -17,6 +22,7 @@ pub struct Census {
 }
 
 impl Census {
+    /// An empty census of the spans that begin at `starts`. At first every byte gets a point.
     pub(super) fn new(starts: Vec<Bytes>) -> Census {
         Census { sums: SpanSums::new(starts), sample: Sample { distance: 1, ..Sample::default() } }
     }
@@ -29,6 +35,7 @@ impl Census {
         }
     }
 
+    /// Ends the census. The sample is sorted by key, which its readers rely on.
     pub(super) fn finish(mut self) -> Census {
         self.sample.keys.sort_unstable();
         self
@@ -45,6 +52,7 @@ impl Census {
         let keys = self.sampled(span);
         let total: u128 = keys.iter().map(|(_, points)| u128::from(*points)).sum();
         let mut quantiles = Vec::new();
+        // The points up to and including the present key.
         let mut reached = 0;
         for (key, points) in keys {
             reached += u128::from(*points);
@@ -80,7 +88,10 @@ struct Sample {
 }
 
 impl Sample {
+    /// Adds the bytes of an entry. Its key is made only if a point falls on them.
     fn add(&mut self, bytes: u64, key: impl FnOnce() -> Bytes) {
+        // The number of points before a byte: one for each whole stretch, and that of its own
+        // stretch if it comes earlier. A hash of the stretch's number places the point.
         let points_below = |place: u64| {
             let stretch = place / self.distance;
             let within = place % self.distance;
@@ -95,6 +106,7 @@ impl Sample {
         }
     }
 
+    /// Halves the number of points, by sampling the sample again at twice the distance.
     fn thin_out(&mut self) {
         let dense = std::mem::replace(self, Sample { distance: self.distance * 2, ..Sample::default() });
         for (key, points) in dense.keys {
@@ -110,7 +122,7 @@ pub(super) struct SpanSums {
     pub starts: Vec<Bytes>,
     /// One sum for each of `starts`.
     bytes: Vec<i64>,
-    /// The versions and deletions that were added since these numbers were last taken.
+    /// For each span, the number of versions and deletions that were added since it was last taken.
     pub changes: Vec<u64>,
     /// The additions of an operation that may be rolled back.
     undo: Vec<Addition>,
@@ -129,6 +141,7 @@ impl SpanSums {
         SpanSums { bytes: vec![0; starts.len()], changes: vec![0; starts.len()], starts, undo: Vec::new() }
     }
 
+    /// Adds to the sum of the key's span, or subtracts from it. A key before all spans is ignored.
     pub fn add(&mut self, key: &[u8], bytes: i64, may_roll_back: bool) {
         let Some(rank) = self.starts.partition_point(|start| start[..] <= *key).checked_sub(1) else {
             return;
@@ -140,13 +153,16 @@ impl SpanSums {
         }
     }
 
-    /// Adds the bytes from before its first change.
+    /// Adds what a census has counted: the bytes that were there before these sums followed
+    /// changes.
     pub fn add_census(&mut self, census: &Census) {
         for (sum, counted) in self.bytes.iter_mut().zip(&census.sums.bytes) {
             *sum += counted;
         }
     }
 
+    /// Begins an operation. [`SpanSums::rollback`] takes back the bytes that are added from here
+    /// on.
     pub fn begin(&mut self) {
         self.undo.clear();
     }

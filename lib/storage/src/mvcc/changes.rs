@@ -3,6 +3,11 @@
 //!
 //! They come in no particular order. Hashes do not need one, and an order by revision would need
 //! memory for all keys, because older versions are stored by key.
+//!
+//! No space of the engine has all versions. `Log` has each change, with the version that it wrote
+//! unless that was the key's first, and with a pointer to the previous version. `Current` has the
+//! newest versions, and `Past` the superseded ones that `Log` lacks. So the visit reads `Log`,
+//! follows some of its pointers, and then reads `Current` for the rest.
 
 use bytes::Bytes;
 
@@ -18,15 +23,15 @@ use crate::kv::{Direction, Reader, Space, Span};
 pub struct KeyChange {
     /// The new version; for a deletion only the key and `mod_revision`.
     pub kv: KeyValue,
-    /// The number of the change within its revision. All keys that a range tombstone deleted have
-    /// the same, and so have those of any deletion in a divided keyspace.
+    /// The number of the change within its revision. All keys of one large deletion, a range
+    /// tombstone, have the same number, and so have those of any deletion in a divided keyspace.
     pub sub_revision: u32,
     /// Whether the key was deleted.
     pub deleted: bool,
 }
 
 impl KeyChange {
-    /// A deletion has no version.
+    /// The change that wrote `version`, or a deletion for `None`.
     pub(super) fn of(key: Bytes, position: Position, version: Option<&Version>) -> Self {
         let kv = match version {
             Some(version) => version.clone().into_key_value(key),
@@ -63,6 +68,7 @@ impl<S: Reader> View<S> {
         mut visit: impl FnMut(&[u8], Position, Option<&Version>) -> Result<(), E>,
     ) -> Result<(), E> {
         let explain = |error| as_damage(error, &self.snapshot.gaps);
+        // The scan goes beyond `revision`, because later changes point to versions from before it.
         let changes = LoggedChange::span(Position { main: compacted, sub: 0 }, self.state.revision + 1);
         for entry in self.snapshot.scan_heads(Space::Log, changes, Direction::Forward) {
             let change =
@@ -81,7 +87,9 @@ impl<S: Reader> View<S> {
                 }
             }
 
-            // All other superseded versions are read with the change that wrote them.
+            // The previous version is visited here if no change of this scan contains it, and if it
+            // is not compacted: it still existed at the compacted revision, or was written at or
+            // after it.
             let Some(pointer) = previous else { continue };
             let written_at = pointer.position.main;
             let is_outside_scan = pointer.in_past || written_at < compacted;
@@ -94,12 +102,14 @@ impl<S: Reader> View<S> {
 
         for entry in spans.iter().flat_map(|span| self.snapshot.scan_uncached(Space::Current, span.clone())) {
             let (key, value) = entry.map_err(StoreError::from)?;
+            // A range tombstone may have deleted the version, which `Log` does not show yet.
             let deletion = self.tombstones.deletion(&key, &value).map_err(damaged(Space::Current))?;
             let version = Version::decode_current(value).map_err(damaged(Space::Current))?;
 
             let main = version.position.main;
-            // The change that wrote it has this version, and was visited above.
+            // Whether the change that wrote this version contains it, and was visited above.
             let is_met = version.version > 1 && main >= compacted;
+            // Whether it was deleted early enough to be compacted.
             let is_forgotten = main < compacted && deletion.is_some_and(|at| at.main <= compacted);
             if !is_met && !is_forgotten && main <= revision {
                 visit(&key, version.position, Some(&version))?;
@@ -112,9 +122,9 @@ impl<S: Reader> View<S> {
     }
 }
 
-/// The place of the span that has a key, among spans that ascend and do not overlap.
+/// The index of the span that has a key, among spans that ascend and do not overlap.
 pub(super) fn place_in(spans: &[Span], key: &[u8]) -> Option<usize> {
-    // The keys of other kinds lie outside all spans, however many these are.
+    // A shortcut for four or more spans: a key before or after all of them needs no search.
     if let [first, _, _, .., last] = spans
         && (*key < first.start[..] || last.end.as_ref().is_some_and(|end| *key >= end[..]))
     {

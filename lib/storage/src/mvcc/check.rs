@@ -2,14 +2,14 @@
 //! transactions that are too large, and transactions that change a key twice.
 //!
 //! The rules for transactions are exactly etcd's, so that clients see no difference:
-//! - Each level uses as much of the budget as the longest of its three lists. The level below has
-//!   what is left.
+//! - The limit on operations is a budget. Each level of nesting uses as much of it as the longest
+//!   of its three lists: the comparisons and the two branches. The level below has what is left.
 //! - A branch, with its nested ones, may put a key only once, and not if the branch also deletes
 //!   it. The two branches of a *nested* transaction may put the same key, since only one of them
 //!   runs.
-//! - Deletes may overlap. Deletes from a key *on* (their end is the zero byte) are not checked, nor
-//!   are deletes in a nested transaction against the puts of an earlier sibling. Such operations
-//!   simply run in order.
+//! - Deletes may overlap. Deletes without an upper bound (their end is the zero byte) are not
+//!   checked, nor are deletes in a nested transaction against the puts of an earlier sibling. Such
+//!   operations simply run in order.
 
 use std::collections::BTreeSet;
 
@@ -63,6 +63,8 @@ pub(super) fn check_key(key: &Bytes) -> Result<(), StoreError> {
     }
 }
 
+/// Checks the size of a transaction, and the keys of its puts. `budget` and `nesting` are the
+/// operations and the levels that are left for it. `limit` is the whole budget, for the error.
 fn check_size(txn: &TxnRequest, budget: usize, nesting: usize, limit: usize) -> Result<(), StoreError> {
     let operations = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let (Some(left), Some(nesting)) = (budget.checked_sub(operations), nesting.checked_sub(1)) else {
@@ -86,7 +88,8 @@ struct Touched<'a> {
 }
 
 impl<'a> Touched<'a> {
-    /// Adds a put. The keys in `shared` are those of the other branch of the same transaction.
+    /// Adds a put, unless its key is put or deleted already. The keys in `shared` may be put again:
+    /// they are those of the other branch of the same nested transaction.
     fn put(&mut self, key: &'a [u8], shared: Option<&BTreeSet<&[u8]>>) -> Result<(), StoreError> {
         let twice = self.puts.contains(key) && shared.is_none_or(|shared| !shared.contains(key));
         if twice || self.deletes.iter().any(|range| deletes(range, key)) {
@@ -97,6 +100,9 @@ impl<'a> Touched<'a> {
     }
 }
 
+/// Checks one branch, and returns the keys that it may change. As in etcd, it takes the branch's
+/// deletes first, then its nested transactions, and then its puts. That order decides which
+/// conflicts are found.
 fn check_touched_once(branch: &[RequestOp]) -> Result<Touched<'_>, StoreError> {
     let mut touched = Touched::default();
     for operation in branch {
@@ -127,7 +133,8 @@ fn check_touched_once(branch: &[RequestOp]) -> Result<Touched<'_>, StoreError> {
     Ok(touched)
 }
 
-/// Whether a deletion conflicts with a put of `key`. One from a key on never does, as in etcd.
+/// Whether a deletion conflicts with a put of `key`. One without an upper bound never does, as in
+/// etcd.
 fn deletes(range: &KeyRange, key: &[u8]) -> bool {
     range.end[..] != [0] && range.contains(key)
 }

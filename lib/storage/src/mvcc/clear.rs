@@ -1,10 +1,13 @@
-//! Removes the spans that the store has given up, with all their history, in small steps.
+//! Removes the spans that the store has given up, such as a shard that has moved away, with all
+//! their history, in small steps.
 //!
-//! Range tombstones over them are expanded first. Then their changes leave the log of changes in
-//! one pass, with the superseded versions that they point to. They go from the newest to the
-//! oldest, so that a hash of the whole store never meets a pointer to nothing. The milestones and
-//! the newest versions, with their attachments, follow. The attachments of keys that a damaged
-//! block has lost go last. Sweeps may run between the steps.
+//! Unfinished large deletions in them are completed first (`range_tombstones.rs`). Then their
+//! changes leave `Log`, the log of changes, in one pass, with the superseded versions in `Past`
+//! that they point to. They go from the newest to the oldest, so that a hash of the whole store
+//! never meets a pointer to nothing. The milestones, which are shortcuts into that history, follow,
+//! and then the newest versions in `Current`, with their attachments to leases. A last pass over
+//! `LeaseKey` removes the attachments of keys that a damaged block has lost. Sweeps may run between
+//! the steps.
 //!
 //! Each step only removes what it finds, so after a crash the steps can begin again.
 
@@ -58,6 +61,8 @@ impl<K: Kv> Store<K> {
         self.overlay.forget_history();
         self.overlay.assert_content_flushed();
         let engine = self.overlay.engine.snapshot();
+        // `Log` and `LeaseKey` are not ordered by user key, so all their entries are read, and
+        // those of other keys are skipped below. In the other spaces only the spans are read.
         let Taken { entries, is_last } = match space {
             Space::Log => {
                 take(engine.scan_heads(space, cursor.rest.clone(), Direction::Backward), entries_max)?
@@ -76,6 +81,7 @@ impl<K: Kv> Store<K> {
             }
         };
 
+        // The cursor advances only once the step has succeeded. `Log` is read backward.
         let mut next = cursor.clone();
         match entries.last() {
             Some((key, _)) if !is_last && space == Space::Log => {
@@ -115,7 +121,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Removes the version in `Past` that a change points to, and subtracts the change from the
-    /// size.
+    /// size that a quota counts. A key's newest version is subtracted later, with its entry in
+    /// `Current`.
     fn clear_versions_of(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         if let Some(pointer) = change.previous.filter(|pointer| pointer.in_past) {
             self.overlay.account(&change.key, -superseded_bytes(&self.overlay, &change.key, pointer)?);

@@ -1,19 +1,21 @@
 //! Removes compacted versions from the engine, in small steps.
 //!
 //! A compaction takes effect at once: the compacted revision rises, and no answer shows older
-//! versions. They still take space in the engine. [`Store::compact_step`] removes them, in steps as
-//! small as the caller likes, between batches of operations. No answer, event or hash depends on
-//! its progress.
+//! versions. They still take space in the engine. The *sweep*, [`Store::compact_step`], removes
+//! them, in steps as small as the caller likes, between batches of operations. No answer, event or
+//! hash depends on its progress.
 //!
 //! # How it works
-//! The log of changes says which keys changed in the compacted revisions, and where the previous
-//! version of each is. For a change at or below the compacted revision, the sweep removes the
-//! previous version. If the change is below, it removes the change too, unless the change contains
-//! a version that was superseded later: that goes when the sweep reaches the change that superseded
-//! it. So the cost depends on the number of changes, not of keys. Changes *at* the compacted
-//! revision stay, because they can still be watched; the next compaction visits them again.
+//! The log of changes, `Log`, says which keys changed in the compacted revisions, and where the
+//! previous version of each is: in `Log` with the change that wrote it, or in `Past`. For a change
+//! at or below the compacted revision, the sweep removes the previous version. If the change is
+//! below, it removes the change too, unless the change contains a version that was superseded
+//! later: that goes when the sweep reaches the change that superseded it. So the cost depends on
+//! the number of changes, not of keys. Changes *at* the compacted revision stay, because they can
+//! still be watched; the next compaction visits them again.
 //!
-//! Range tombstones are expanded first, in the same steps (`range_tombstones.rs`).
+//! A large deletion leaves a *range tombstone*. The same steps first *expand* these into deletions
+//! of single keys (`range_tombstones.rs`).
 
 use super::{
     StoreError,
@@ -49,6 +51,7 @@ impl<K: Kv> Store<K> {
         let State { compacted, swept, .. } = self.state;
         if !self.overlay.tombstones.is_empty() {
             let expanded = self.expand_oldest(changes_max, EXPANDED_BYTES_MAX);
+            // What the expansion has done without damaged data is recorded even if it has failed.
             self.settle_concessions(self.state.revision, &mut []);
             expanded?;
             self.flush()?;
@@ -71,7 +74,8 @@ impl<K: Kv> Store<K> {
             span.start = next;
         }
 
-        // A step that meets damage is repeated, and must not subtract a size twice.
+        // A step that meets damage is repeated, and must not subtract a size from the quota's sum
+        // twice. So it is rolled back. It passes gaps in `Log`, and does without their changes.
         self.overlay.begin(true);
         self.overlay.ignored = Ignored::Log;
         let swept = self.sweep_changes(span.clone(), changes_max.max(1));
@@ -88,7 +92,9 @@ impl<K: Kv> Store<K> {
         let next = changes.get(done);
         self.sweep_from = next.map(|change| change.log_key.clone());
         self.state.swept = match next.map(|change| change.position) {
-            // The position just before it tells `State::oldest` that this revision is not whole.
+            // The step has ended among the changes that share the first position of a revision.
+            // That position would say that the revision is untouched. The one just before it tells
+            // `State::oldest` that the revision is not whole.
             Some(at) if at.sub == 0 && at.main < compacted && changes[done - 1].position == at => {
                 Position { main: at.main - 1, sub: u32::MAX }
             }
@@ -103,8 +109,9 @@ impl<K: Kv> Store<K> {
         Ok(Sweep::Done)
     }
 
-    /// Sweeps the first changes of a span of the log. Returns them and their number, followed by at
-    /// least one more change if there is one.
+    /// Sweeps the first changes of a span of the log. Returns the changes that it has read, and the
+    /// number of those that it has swept. If the span has further changes, the list has at least
+    /// the first of them.
     fn sweep_changes(
         &mut self,
         span: Span,
@@ -127,7 +134,7 @@ impl<K: Kv> Store<K> {
         let sweepable = changes.len() - usize::from(is_full);
         let before = self.overlay.sum_bytes;
         let mut done = 0;
-        // A small change may point to a large version.
+        // A small change may point to a large version, so the bytes that are freed are limited too.
         while done < sweepable && before - self.overlay.sum_bytes < SWEPT_BYTES_MAX as i64 {
             self.forget_before(&changes[done])?;
             done += 1;
@@ -151,8 +158,10 @@ impl<K: Kv> Store<K> {
             return Ok(());
         };
 
+        // The entries of `Current` that the tombstone has deleted, possibly without their values.
         let mut taken = Vec::new();
         let mut bytes = 0;
+        // The key at which the next step begins; `None` if this one reaches the end.
         let mut next = None;
         let heads = self.overlay.scan_heads(Space::Current, span.clone(), Direction::Forward);
         for (seen, entry) in heads.enumerate() {
@@ -174,15 +183,18 @@ impl<K: Kv> Store<K> {
         }
 
         let done = Span { start: span.start, end: next.clone().or(span.end) };
-        // The block was lost after the deletion, whose events the history now lacks.
+        // A gap here means that a block was lost after the deletion. If the last copy has passed
+        // it, the history lacks the events of the lost keys.
         self.overlay.note_passed(|| done.clone());
         self.overlay.tombstones.shrink(next);
         self.counts.merge_small(&mut self.overlay, &done);
+        // The tombstone no longer hides the keys that a repair may find in a preserved store.
         self.overlay.record_deletion(&done, position.main);
         Ok(())
     }
 
-    /// Does the sweep's work for a restored change, if the sweep has passed its place.
+    /// Does the sweep's work for a change that a repair has restored, if the sweep has passed its
+    /// place.
     pub(super) fn sweep_if_passed(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         let next = self.sweep_from.clone().unwrap_or_else(|| self.state.swept.key());
         if change.log_key < next { self.forget_before(change) } else { Ok(()) }
@@ -191,7 +203,8 @@ impl<K: Kv> Store<K> {
     /// Removes the version before `change`, and the change itself if it cannot be watched any more.
     fn forget_before(&mut self, change: &LoggedChange) -> Result<(), StoreError> {
         let watchable = change.position.main == self.state.compacted;
-        // An earlier change of the compacted revision can still be watched, too.
+        // The previous version stays if it is of the compacted revision too, because the change
+        // that wrote it can still be watched.
         if let Some(pointer) = change.previous
             && (!watchable || pointer.position.main < change.position.main)
         {
@@ -203,6 +216,7 @@ impl<K: Kv> Store<K> {
             let space = if pointer.in_past { Space::Past } else { Space::Log };
             let key = self.overlay.key_of(pointer.position);
             self.overlay.remove(space, key);
+            // The changes at the former compacted revision were counted at their first visit.
             self.swept_versions += u64::from(change.position.main != self.formerly_compacted);
         }
 
@@ -216,6 +230,8 @@ impl<K: Kv> Store<K> {
         if change.milestone {
             self.overlay.remove(Space::Milestone, milestone_key(&change.key, change.position));
         }
+        // `Current` has a copy of the newest version. An entry with a superseded version stays,
+        // until the sweep reaches the change that points to it.
         if change.version.is_none() || self.is_newest(change)? {
             self.overlay.remove(Space::Log, change.log_key.clone());
         }

@@ -1,11 +1,12 @@
-//! Reads a span with its history in pages, to copy it to another store (`copy_import.rs`).
+//! Reads a span with its history in pages, to copy it to another store (`copy_import.rs`). This is
+//! how a shard moves, and how a backup gets its changes.
 //!
 //! # How it works
-//! A copy has a *base*, the receiver's compacted revision when it began. The first pages have the
-//! versions that are older than the base and were still there at it, in the order of their keys.
-//! The further pages have the changes from the base on, in the order of the log of changes, up to
-//! whatever revision the receiver asks for. So the receiver can follow a span that keeps changing,
-//! and stop exactly at its own revision.
+//! A copy has a *base*, the receiver's compacted revision when it began. The first pages *go by
+//! keys*: they have the versions that are older than the base and were still there at it, in the
+//! order of their keys. The further pages have the changes from the base on, in the order of the
+//! log of changes, up to whatever revision the receiver asks for. So the receiver can follow a span
+//! that keeps changing, and stop exactly at its own revision.
 //!
 //! The source keeps no state. A [`CopyCursor`] means the same at every store that has the span, so
 //! each page may come from another one. The source only has to keep its history from
@@ -34,7 +35,7 @@ const TAG_PUT: u8 = 1;
 const TAG_DELETE: u8 = 2;
 /// What an entry counts towards the size of a page, beside its key and value.
 const ENTRY_BYTES: usize = 32;
-/// Entries that are read and not sent count this fraction of their size: they cost time, too.
+/// An entry that is read and not sent counts its size divided by this, because it costs time too.
 const SKIPPED_FRACTION: usize = 8;
 /// The longest key of a place: a sub-revision, a key, and the byte that makes a successor.
 const PLACE_BYTES_MAX: usize = size_of::<u32>() + KEY_BYTES_MAX + 1;
@@ -42,14 +43,16 @@ const PLACE_BYTES_MAX: usize = size_of::<u32>() + KEY_BYTES_MAX + 1;
 /// How far a copy has come. It is valid for the span of the copy, and for every part of that span.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CopyCursor {
+    /// The receiver's compacted revision when the copy began; 0 for [`CopyCursor::after`].
     pub(super) base: Revision,
+    /// Where the next page begins.
     pub(super) next: Place,
 }
 
 /// A place in a copy. Everything before it has been copied.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Place {
-    /// Among the versions that are older than the base.
+    /// At this key, among the versions that are older than the base.
     Key(Bytes),
     /// Among the changes: a revision, and the sub-revision and key within it, as in the `Log`.
     Change(Revision, Bytes),
@@ -91,7 +94,8 @@ impl CopyCursor {
         }
     }
 
-    /// The revision up to which the span is complete, if it has no part of a later one.
+    /// The revision up to which the span is complete. `None` if the copy has not passed its base
+    /// yet, or has stopped within a revision.
     pub fn complete_up_to(&self) -> Option<Revision> {
         match &self.next {
             Place::Change(revision, within) if within.is_empty() && *revision > self.base => {
@@ -141,9 +145,10 @@ impl CopyCursor {
 }
 
 impl<S: Reader> View<S> {
-    /// The page of `span` at `cursor`, without changes after revision `until`. It has about
-    /// `bytes_max` bytes, or one more version. It may have none and still advance the cursor. It
-    /// does not advance beyond a range tombstone that is not expanded yet.
+    /// The page of `span` at `cursor`, without changes after revision `until`. It ends with the
+    /// version that reaches `bytes_max`. It may have no version and still advance the cursor. It
+    /// does not advance beyond a large deletion that is not in the log of changes yet
+    /// (`range_tombstones.rs`).
     ///
     /// # Errors
     /// [`StoreError::FutureRevision`] if the view does not reach `until`, and
@@ -160,7 +165,8 @@ impl<S: Reader> View<S> {
 
     /// As [`View::copy_page`], with only the keys of `parts`, which ascend within `span`. While the
     /// copy goes by keys, the first part must have the cursor's key, and the page ends with that
-    /// part. Later, [`CopyPage::merge`] makes one page of those for all parts of the span.
+    /// part. Among the changes, [`CopyPage::merge`] makes one page of those for all parts of the
+    /// span.
     ///
     /// # Errors
     /// As [`View::copy_page`].
@@ -176,7 +182,9 @@ impl<S: Reader> View<S> {
         let add = |key: &[u8], position, version: Option<&Version>| page.add(key, position, version);
         let mut next = self.visit_page(parts, cursor, until, bytes_max, add)?;
 
-        // The keys of the first part have ended, but the span may go on behind it.
+        // The keys of the first part have ended, but the span may go on behind it. The cursor must
+        // then stay among the keys. With a base up to the first change, there are no older versions
+        // to copy.
         let has_ended =
             cursor.next_key().is_some() && next.next_key().is_none() && cursor.base > FIRST_CHANGE;
         if has_ended
@@ -202,6 +210,7 @@ impl<S: Reader> View<S> {
         if until.max(base) > current {
             return Err(StoreError::FutureRevision { requested: until.max(base), current });
         }
+        // History counts as compacted, too, where lost keys have ended without an event.
         self.check_unbroken(spans, cursor.oldest_needed())?;
 
         let next = self.read_retained(spans, cursor.oldest_needed(), |_| match &cursor.next {
@@ -217,6 +226,7 @@ impl<S: Reader> View<S> {
                 if *revision >= end {
                     return Ok(cursor.next.clone());
                 }
+                // The place's two parts together are a key of `Log`.
                 let start = [&revision.to_be_bytes(), &within[..]].concat().into();
                 let changes = Span { start, ..LoggedChange::span(Position::default(), end) };
                 Ok(self.visit_log(spans, changes, bytes_max, visit)?.unwrap_or(Place::before(end)))
@@ -253,7 +263,8 @@ impl<S: Reader> View<S> {
         Ok(Place::before(base))
     }
 
-    /// Returns the next place, or `None` after the last of `changes`.
+    /// Visits the changes of the keys of `spans` within `changes`, a span of `Log`. Returns the
+    /// next place, or `None` after the last of `changes`.
     fn visit_log(
         &self,
         spans: &[Span],
@@ -282,7 +293,8 @@ impl<S: Reader> View<S> {
     }
 }
 
-/// Encodes a page.
+/// Encodes a page: the format, the span, the cursor, the tagged changes, the end tag, the next
+/// cursor, and a checksum.
 struct PageWriter(Vec<u8>);
 
 impl PageWriter {
@@ -391,7 +403,8 @@ impl CopyPage {
         Self { span: self.span.intersection(span), cursor, next, changes }
     }
 
-    /// The page with only the changes after the revision `after`, and up to `until`.
+    /// The page with only the changes after the revision `after`, and up to `until`. Its cursors
+    /// are set to these bounds.
     #[doc(hidden)]
     #[must_use]
     pub fn between(mut self, after: Revision, until: Revision) -> Self {
@@ -430,6 +443,7 @@ impl CopyPage {
     }
 }
 
+/// Reads the version that [`put_change`] has appended after the key and the position.
 pub(super) fn take_version(decoder: &mut Decoder, position: Position) -> Result<Version, DecodeError> {
     Ok(Version {
         position,

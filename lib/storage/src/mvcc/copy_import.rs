@@ -1,10 +1,14 @@
 //! Takes the pages of a copy (`copy.rs`) into a store that applies other spans meanwhile.
 //!
+//! The first pages *go by keys*: they have the versions from before the copy's *base* revision. The
+//! further pages have the changes from the base on, in order.
+//!
 //! # How it works
 //! Each change is written as if the store had applied it at its revision. If the store's sweep has
-//! passed that position, the change is also swept at once: it only replaces the key's entry in
-//! `Current`. Otherwise it goes into the log of changes, where the sweep will find it. So the
-//! receiver may compact and sweep during a copy, and nothing is left behind.
+//! passed its position (its revision and sub-revision), the change is also swept at once: it only
+//! replaces the key's entry in `Current`, the space of newest versions. Otherwise it goes into the
+//! log of changes, where the sweep will find it. So the receiver may compact and sweep during a
+//! copy, and nothing is left behind.
 //!
 //! A change whose previous version is compacted points to [`COMPACTED_VERSION`].
 //!
@@ -63,6 +67,7 @@ impl<K: Kv> Store<K> {
 
         let span = &page.span;
         let cursor = &page.cursor;
+        // Only the first page of a copy begins at the empty key.
         if cursor.next_key().is_some_and(Bytes::is_empty) {
             let is_used = self.overlay.tombstones.first_overlapping(span, 0).is_some()
                 || self.overlay.first(Space::Current, span.clone(), Direction::Forward)?.is_some();
@@ -72,7 +77,8 @@ impl<K: Kv> Store<K> {
             self.record_base(span, cursor.base)?;
         }
 
-        // The first pages only add keys to an empty span, so they cannot fail halfway.
+        // The pages that go by keys only add to an empty span, so they cannot fail halfway, and
+        // need no undo log.
         let adds_keys = cursor.next_key().is_some();
         self.overlay.begin(!adds_keys);
         let mut created_or_deleted = Vec::new();
@@ -81,6 +87,7 @@ impl<K: Kv> Store<K> {
             let change = CopiedChange { key: Bytes::copy_from_slice(&change.key), ..change };
             let previous = if adds_keys { Ok(None) } else { self.previous_of(&change, cursor.base) };
             let previous = previous.inspect_err(|_| self.overlay.rollback())?;
+            // The change creates or deletes its key.
             if previous.is_some() != change.version.is_some() {
                 created_or_deleted
                     .push(CountChange { key: change.key.clone(), is_created: change.version.is_some() });
@@ -88,9 +95,11 @@ impl<K: Kv> Store<K> {
             self.write_change(change, previous);
         }
 
+        // This drops the undo log.
         self.overlay.begin(false);
         self.counts.update(&mut self.overlay, &created_or_deleted)?;
-        // The page may have added changes to a position that is swept in part.
+        // The page may have added changes to a position that is swept in part, so the sweep goes
+        // back to the beginning of that position.
         self.sweep_from = None;
         Ok(page.next)
     }
@@ -98,7 +107,7 @@ impl<K: Kv> Store<K> {
     /// Raises the revision, so that the pages up to it can be imported.
     ///
     /// # Errors
-    /// When the revision is not a later one.
+    /// When the revision is below the present one, or impossibly high.
     #[doc(hidden)]
     pub fn advance_to(&mut self, revision: Revision) -> Result<(), StoreError> {
         if !(self.state.revision..REVISION_MAX).contains(&revision) {
@@ -114,8 +123,8 @@ impl<K: Kv> Store<K> {
         self.imports_later_pages = true;
     }
 
-    /// Lets pages change keys that this store lacks, because it was saved from a damaged one. Their
-    /// past is not known, so the store is compacted up to each such change.
+    /// Lets pages change keys that this store lacks because it was salvaged from a damaged one. The
+    /// past of these keys is not known, so the store is compacted up to each such change.
     #[doc(hidden)]
     pub fn import_lacking_keys(&mut self) {
         self.imports_lacking_keys = true;
@@ -130,6 +139,7 @@ impl<K: Kv> Store<K> {
             return Err(refused(&format!("a copy from revision {compacted} or before"), &base.to_string()));
         }
 
+        // The furthest place at which the page may end.
         let last = match cursor.next {
             Place::Key(_) => Place::before(base),
             Place::Change(..) if self.imports_later_pages => Place::before(REVISION_MAX),
@@ -139,6 +149,7 @@ impl<K: Kv> Store<K> {
             return Err(refused("a page that ends within the store's revisions", "another end"));
         }
 
+        // The place of the change before the present one.
         let mut before = None;
         for CopiedChange { key, position, version } in changes {
             let (place, revisions) = match cursor.next {
@@ -160,8 +171,11 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// The version that a change supersedes, decoded and as it is in `Current`. If its value is
-    /// left out, the quota no longer counts that.
+    /// The version that a change supersedes, decoded and as it is in `Current`; `None` if the key
+    /// does not exist. Fails unless the change follows that version.
+    ///
+    /// The value may be left out if the version is not going to be kept. Its bytes are then
+    /// subtracted from the quota's sum here, because [`Store::write_change`] cannot see them.
     fn previous_of(
         &mut self,
         change: &CopiedChange,
@@ -178,6 +192,7 @@ impl<K: Kv> Store<K> {
         };
         if let Some(Head { bytes: value, omitted_bytes }) = head {
             match self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))? {
+                // A large deletion has removed the key, and is now written out for it.
                 Some(deletion) => expand_key(&mut self.overlay, &self.state, key, value, deletion)?,
                 None => {
                     let decoded = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
@@ -222,6 +237,7 @@ impl<K: Kv> Store<K> {
 
         let previous_bytes = previous.as_ref().map_or(0, |(previous, _)| version_bytes(&key, previous));
         overlay.account(&key, version.as_ref().map_or(0, |version| version_bytes(&key, version)));
+        // The sweep has passed this change, so only its result is kept.
         if state.is_swept(position) {
             overlay.account(&key, -previous_bytes);
             overlay.change(Space::Current, key, version.map(|version| version.encode_current()));
@@ -229,6 +245,8 @@ impl<K: Kv> Store<K> {
         }
 
         // The sweep leaves the changes at the compacted revision, but not the versions before it.
+        // So if it has passed this change, the previous version is kept only if it is of the same
+        // revision.
         let pointer = match previous {
             Some((previous, value)) if position >= state.swept || previous.position.main == position.main => {
                 supersede(overlay, state, &previous, value)
@@ -249,6 +267,7 @@ impl<K: Kv> Store<K> {
             overlay.remove(Space::Current, key);
             return;
         };
+        // A key's first version has no previous one.
         let pointer = (version.version > 1).then_some(pointer);
         let put = LoggedChange::encode_put(&mut overlay.arena, pointer, &key, &version);
         overlay.put_encoded(put);

@@ -82,6 +82,7 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Appends the start, a flag for whether there is an end, and the end, which is empty otherwise.
 pub(crate) fn put_span(out: &mut Vec<u8>, span: &Span) {
     put_bytes(out, &span.start);
     out.push(u8::from(span.end.is_some()));
@@ -103,8 +104,8 @@ pub(crate) fn without_checksum(bytes: &Bytes, what: &'static str) -> Result<Byte
     Ok(bytes.slice(..cut))
 }
 
-/// What a [`Decoder`] reads. Each part of [`Bytes`] costs two atomic operations, so a caller that
-/// keeps no part gives a slice.
+/// What a [`Decoder`] reads. Each piece that is split from [`Bytes`] costs two atomic operations,
+/// so a caller that keeps none of them passes a plain slice.
 pub(crate) trait Input: Buf + Deref<Target = [u8]> + Clone {
     /// Removes and returns the first bytes.
     fn take_front(&mut self, length: usize) -> Self;
@@ -124,7 +125,8 @@ impl Input for &[u8] {
     }
 }
 
-/// Reads values from the front of some bytes.
+/// Reads values from the front of some bytes. The argument `what` of its methods names the value in
+/// an error.
 pub(crate) struct Decoder<B = Bytes> {
     rest: B,
 }

@@ -1,7 +1,12 @@
 //! The history of some spans in pages of bounded size, for watches at other members.
 //!
 //! Unlike [`View::history`], a page may end within a revision, since one revision can be larger
-//! than any message. It reaches back to [`View::oldest_revision`].
+//! than any message. It reaches back to [`View::oldest_revision`], which may be below the compacted
+//! revision.
+//!
+//! The events come from `Log`, the store's history of changes. The key of a change there is its
+//! *position*, the revision and the sub-revision. Deletions that may share a position have their
+//! user key appended.
 
 use bytes::Bytes;
 
@@ -23,7 +28,8 @@ const EVENT_OVERHEAD: usize = 96;
 pub struct EventCursor {
     /// All earlier revisions are before the place.
     pub revision: Revision,
-    /// The place within the revision; empty at its beginning.
+    /// The place within the revision, as the key of `Log` at which reading goes on. It is empty at
+    /// the beginning of the revision.
     pub within: Bytes,
 }
 
@@ -33,7 +39,7 @@ pub struct EventPage {
     /// The sub-revision and the event of each change, by revision, sub-revision and key.
     pub events: Vec<(u32, Event)>,
     /// Where the next page begins. If the page has not advanced, it has reached its last revision
-    /// or a range tombstone that is not expanded yet.
+    /// or a large deletion whose events are not written yet (`range_tombstones.rs`).
     pub next: EventCursor,
 }
 
@@ -75,6 +81,7 @@ impl<K: Kv> Store<K> {
         prev_kv: bool,
         bytes_max: usize,
     ) -> Option<EventPage> {
+        // The events in memory have previous versions, which may be compacted by now.
         if !from.within.is_empty() || from.revision <= self.state.compacted {
             return None;
         }
@@ -95,6 +102,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
+        // If the page is full within a revision, the view has to make it, with a cursor for that
+        // place.
         let is_whole = events.last().is_none_or(|(_, last)| last.kv.mod_revision < end);
         is_whole.then(|| EventPage { events, next: EventCursor::at(end) })
     }
@@ -118,6 +127,7 @@ impl<S: Reader> View<S> {
         let tombstones =
             spans.iter().filter_map(|span| self.tombstones.first_overlapping(span, from.revision));
         let end = tombstones.fold(until.min(self.state.revision) + 1, Revision::min);
+        // This is the page's end unless a limit is reached earlier. The cursor never moves back.
         let mut page = EventPage { events: Vec::new(), next: EventCursor::at(end).max(from.clone()) };
         if spans.is_empty() || from.revision >= end {
             return Ok(page);
@@ -132,14 +142,16 @@ impl<S: Reader> View<S> {
             }
 
             let mut bytes = 0;
+            // The position of the last change that was read.
             let mut previous = Position { main: from.revision, sub: 0 };
             let heads = self.snapshot.scan_heads(Space::Log, logged, Direction::Forward);
             for (read, entry) in heads.enumerate() {
                 let change = LoggedChange::decode_head(entry?).map_err(damaged(Space::Log))?;
                 let Position { main, sub } = change.position;
                 if bytes >= bytes_max.max(1) || read >= CHANGES_MAX {
-                    // A copy may have the key of a deletion in the log key where its source has
-                    // not.
+                    // The next page may come from another store. A copy may have the user key of a
+                    // deletion in its log key where its source has not. So the cursor is the bare
+                    // position, unless the page ends among changes that share one.
                     let start =
                         if change.position > previous { change.position.key() } else { change.log_key };
                     let within = if main > previous.main { Bytes::new() } else { start };

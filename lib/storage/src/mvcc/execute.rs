@@ -1,12 +1,22 @@
 //! Executes an operation: reads, compares, puts, deletes and leases.
 //!
-//! An operation sees the changes of earlier operations and writes to the overlay. All its changes
-//! have one revision, the next of the store, and are numbered within it. If it fails halfway, the
-//! caller rolls back its changes.
+//! An operation sees the changes of earlier operations and writes to the overlay, the store's write
+//! buffer. All its changes have one revision, the next of the store, and are numbered within it. If
+//! it fails halfway, the caller rolls back its changes.
 //!
 //! Transactions follow etcd. First *all* compares, nested ones included, are evaluated on the state
-//! before. Then every put and range on the chosen path is checked on that same state. Then the
-//! operations run in order, and later ones see the changes of earlier ones.
+//! before. Their results are the *path*: for each transaction that runs, whether it succeeds. Then
+//! every put and range on the chosen path is checked on that same state. Then the operations run in
+//! order, and later ones see the changes of earlier ones.
+//!
+//! A change replaces the key's entry in `Current`, and adds an entry to `Log` with a pointer to the
+//! previous version (`versions.rs`, `record.rs`).
+//!
+//! In a damaged store, the [`Tolerance`] may let an operation go on without data. It may supersede
+//! a version whose value is *unread*, and the last copy may *pass* a gap, that is, change keys
+//! there as if none were missing. The operation notes this in its *concessions*, which the store
+//! settles afterwards (`concessions.rs`). An `incomplete` answer then becomes an error, although
+//! the change is made.
 
 use std::{
     cmp::Ordering,
@@ -40,9 +50,10 @@ pub(super) struct Execution<'a, K> {
     before: State,
     /// The number of changes so far.
     changes: u32,
-    /// The number of the present step, in a divided keyspace (`parts.rs`).
+    /// In a divided keyspace, the number of the present step (`parts.rs`). It is the sub-revision
+    /// of all changes of that step. With `None`, the changes are numbered one by one.
     step: Option<u32>,
-    /// `None` if nobody wants them.
+    /// The events so far; `None` if nobody wants them.
     events: Option<Vec<Event>>,
     /// The keys that were created or deleted, in order.
     created_or_deleted: Vec<CountChange>,
@@ -80,7 +91,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         Executed { revision, events, created_or_deleted: self.created_or_deleted }
     }
 
-    /// Gives the changes that follow this sub-revision.
+    /// Makes `number` the sub-revision of the changes that follow.
     pub fn begin_step(&mut self, number: u32) {
         self.step = Some(number);
     }
@@ -90,6 +101,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.events.as_ref().map_or(0, Vec::len)
     }
 
+    /// The store's revision after the changes so far.
     fn revision(&self) -> Revision {
         if self.changes == 0 { self.before.revision } else { self.next_revision() }
     }
@@ -102,6 +114,7 @@ impl<'a, K: Reader> Execution<'a, K> {
     pub fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         check_key(&request.key)?;
         let with_value = request.ignore_value || self.needs_previous_value(request.prev_kv);
+        // Both are the key's newest version: decoded, and encoded as in `Current`.
         let (previous, replaced) = self.newest(&request.key, with_value)?.unzip();
         if let Some(error) = self.unread_because(previous.as_ref()) {
             if request.ignore_value {
@@ -116,8 +129,8 @@ impl<'a, K: Reader> Execution<'a, K> {
             self.pass_missing(&request.key, needs_previous, request.prev_kv)?;
         }
 
-        // The checks are in etcd's order, which differs in transactions: those are checked before
-        // they run.
+        // For a put on its own, etcd checks the lease before the key. In a transaction it does the
+        // reverse, and `check_path_puts` has made both checks already.
         check_lease(&self.overlay.live(), request)?;
         check_previous(request, previous.as_ref())?;
 
@@ -191,15 +204,16 @@ impl<'a, K: Reader> Execution<'a, K> {
         } else if deleted == 0 {
             self.pass_missing(&request.range.key, false, request.prev_kv)?;
         }
+        // No key of the range exists any more, so a gap there can be closed.
         self.overlay.note_deleted(|| request.range.span());
         Ok(DeleteResponse { deleted, prev_kvs })
     }
 
     pub fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
-        // The counts of blocks are updated after the operation.
+        // The stored counts of keys are updated only after the operation.
         let counts_are_current = self.created_or_deleted.is_empty();
         let window = Window { newest: self.revision(), counts_are_current, ..Window::of(&self.before) };
-        // An answer never takes a lost key for an absent one.
+        // The read is `Strict`, the default, so that its answer never takes a lost key for absent.
         let tolerance = std::mem::take(&mut self.overlay.tolerance);
         let response =
             range(&self.overlay.live(), Window { gaps: Some(&self.overlay.gaps), ..window }, request);
@@ -225,6 +239,7 @@ impl<'a, K: Reader> Execution<'a, K> {
                 }
                 // A key that was lost and created again may have its old attachment, too.
                 Some(_) => {}
+                // The lease lists a key that has no version, so the key was lost.
                 None => {
                     self.pass_missing(&key, false, false)?;
                     self.overlay.note_deleted(|| KeyRange::key(key).span());
@@ -247,6 +262,8 @@ impl<'a, K: Reader> Execution<'a, K> {
 
     pub fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, StoreError> {
         fetch_compared(self.overlay, request, self.events.is_some());
+        // A damaged store that repeats the operation may be told its path (`first_outcome.rs`).
+        // Otherwise the path is empty so far, and the comparisons choose it.
         let mut path = VecDeque::from(self.overlay.first_path(request)?.unwrap_or_default());
         self.overlay.without_guesses(|overlay| {
             if path.is_empty() {
@@ -258,11 +275,13 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.run_path(request, &mut path)
     }
 
-    /// Notes a change of a key that was not found, if it may be missing in a gap.
+    /// Notes a change of a key that was not found, if it may be missing in a gap. `prev_kv` says
+    /// whether the client has asked for the previous version.
     ///
     /// # Errors
-    /// The damage, if the change `needs_previous` version.
+    /// The damage, if the change cannot be made without the previous version (`needs_previous`).
     fn pass_missing(&mut self, key: &Bytes, needs_previous: bool, prev_kv: bool) -> Result<(), StoreError> {
+        // With a lower tolerance, the read of such a key has failed already.
         if self.overlay.tolerance < Tolerance::LastCopy {
             return Ok(());
         }
@@ -293,6 +312,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         }
     }
 
+    /// Runs the branch that the front of `path` chooses. Nested transactions take further choices.
     fn run_path(
         &mut self,
         request: &TxnRequest,
@@ -343,6 +363,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         self.overlay.remove(Space::Current, key.clone());
         self.created_or_deleted.push(CountChange::deleted(key.clone()));
         self.overlay.put(Space::Milestone, milestone_key(&key, position), pointer.encode_milestone());
+        // The deletions of one step share a position, so the user key moves into the key in `Log`.
         let (log_key, logged_key) = match self.step {
             Some(_) => (LoggedChange::expanded_log_key(position, &key), &[][..]),
             None => (position.key(), &key[..]),
@@ -375,7 +396,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         heads?.into_iter().map(|entry| self.overlay.whole(entry)).collect()
     }
 
-    /// The damage for which a version was read without its value.
+    /// The damage that has hidden the value of this version; `None` if it has not hidden it.
     fn unread_because(&self, version: Option<&Version>) -> Option<StoreError> {
         let concessions = &self.overlay.concessions;
         let error = concessions.unread_because.as_ref()?;
@@ -383,14 +404,15 @@ impl<'a, K: Reader> Execution<'a, K> {
         is_unread.then(|| error.clone())
     }
 
-    /// Whether the value of a superseded version is needed.
+    /// Whether the value of a superseded version is needed: if the client has asked for it, or for
+    /// an event.
     fn needs_previous_value(&self, is_asked: bool) -> bool {
         is_asked || self.events.is_some()
     }
 
     /// The newest version of `key`, decoded and as it is in `Current`. The value may be missing,
-    /// unless it is requested or has to move to `Past`. A version that a range tombstone deleted is
-    /// expanded, and then there is none.
+    /// unless it is requested or has to move to `Past`. If a range tombstone has deleted the
+    /// version, this writes the key's own deletion, and returns `None`.
     fn newest(&mut self, key: &Bytes, with_value: bool) -> Result<Option<(Version, Head)>, StoreError> {
         let head = if with_value {
             self.overlay.superseded(key)?.map(Head::from)
@@ -401,6 +423,7 @@ impl<'a, K: Reader> Execution<'a, K> {
         let version = Version::decode_current(value.clone()).map_err(damaged(Space::Current))?;
         let deletion = self.overlay.tombstones.deletion(key, &value).map_err(damaged(Space::Current))?;
 
+        // The version may move to `Past`, so its value is needed after all.
         if omitted_bytes > 0 && (deletion.is_some() || self.before.pointer_to(&version).in_past) {
             return self.newest(key, true);
         }
@@ -424,7 +447,9 @@ impl<'a, K: Reader> Execution<'a, K> {
     }
 }
 
-/// Reads the key of a compare-and-put once for both. The comparison reports an error itself.
+/// Reads the key of a transaction's first comparison ahead. The overlay remembers it, so a
+/// compare-and-put reads it once for both. An error is ignored, because the comparison meets it
+/// too.
 pub(super) fn fetch_compared<K: Reader>(overlay: &mut Overlay<K>, request: &TxnRequest, with_value: bool) {
     if let Some(first) = request.compare.first().filter(|first| first.range.is_single()) {
         let _ = overlay.fetch(&first.range.key, with_value);
@@ -493,8 +518,9 @@ pub(super) fn first_attached_key<R: Reader>(
     Ok(Some(key))
 }
 
-/// The previous version in an event is the one before its *revision*. If an operation changed a key
-/// twice, the second event has the same one as the first. A put that creates its key has none.
+/// Corrects the previous versions in the events of one operation. Each must be the one before the
+/// *revision*. So if the operation changed a key twice, the second event gets the same one as the
+/// first. A put that creates its key has none.
 fn use_first_previous(events: &mut [Event]) {
     if events.len() < 2 {
         return;
@@ -543,6 +569,7 @@ fn choose_path<R: Reader>(
     Ok(())
 }
 
+/// Checks the key, the previous version and the lease of each put on the path.
 fn check_path_puts<R: Reader>(
     reader: &R,
     request: &TxnRequest,
@@ -565,6 +592,7 @@ fn check_path_puts<R: Reader>(
     Ok(())
 }
 
+/// Checks that each range on the path asks for a revision that can be read.
 fn check_path_ranges(
     window: Window,
     request: &TxnRequest,
@@ -606,6 +634,7 @@ pub(super) fn compare_holds<R: Reader>(reader: &R, compare: &Compare) -> Result<
         };
         return Ok(holds_for(compare, version.as_ref()));
     }
+    // Only a comparison of values has to read them.
     match compare.target {
         CompareTarget::Value(_) => holds_for_all(reader, compare),
         _ => holds_for_all(&HeadReader(reader), compare),

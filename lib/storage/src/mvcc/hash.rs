@@ -3,6 +3,10 @@
 //! They cover the data, not its layout in the engine. A version counts the same whether it is a
 //! key's newest or a superseded one, and compacted versions do not count, whether or not they are
 //! removed yet.
+//!
+//! Each version and each deletion is hashed on its own, and these hashes are added up. So the order
+//! of reading does not matter, and the sums of shards at different members add up to that of the
+//! whole keyspace.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
@@ -75,8 +79,9 @@ impl<S: Reader> View<S> {
         self.read_retained(spans, compacted, |_| self.sums(spans, compacted, revision))
     }
 
-    /// The part of [`View::span_sum`] that is in one page of a copy, and the next cursor. The first
-    /// cursor is [`CopyCursor::new`], and the last one is complete up to `revision`.
+    /// Computes [`View::span_sum`] in steps, each as large as a page of [`View::copy_page`].
+    /// Returns the sum of one page, and the next cursor. The first cursor is [`CopyCursor::new`],
+    /// and the last one is complete up to `revision`.
     ///
     /// # Errors
     /// As [`View::copy_page`].
@@ -93,8 +98,9 @@ impl<S: Reader> View<S> {
         Ok((sum.hash, next))
     }
 
-    /// Hashes all data: versions, leases, attachments, the owner's entries, the applied index and
-    /// the revisions. Equal at all replicas with the same applied index.
+    /// Hashes all data: versions, leases, the attachments of keys to them, the owner's entries of
+    /// [`View::meta`], the applied index and the revisions. Equal at all replicas with the same
+    /// applied index.
     pub fn hash(&self) -> Result<u64, StoreError> {
         let mut hasher = Hasher::default();
         hasher.number(self.state.applied_index);
@@ -107,6 +113,8 @@ impl<S: Reader> View<S> {
         self.hash_with(Hasher::default(), &[Space::Lease, Space::LeaseKey])
     }
 
+    /// Adds the revisions, all versions, and the entries of `spaces` to the hasher, and finishes
+    /// it.
     fn hash_with(&self, mut hasher: Hasher, spaces: &[Space]) -> Result<u64, StoreError> {
         hasher.number(self.state.revision as u64);
         hasher.number(self.state.compacted as u64);
@@ -125,11 +133,13 @@ impl<S: Reader> View<S> {
         Ok(hasher.finish())
     }
 
-    /// Hashes each version once. The sum does not depend on the order in which they are read.
+    /// One sum for each of `spans`. Each version is hashed once, and the sum does not depend on the
+    /// order in which they are read.
     fn sums(&self, spans: &[Span], compacted: Revision, revision: Revision) -> Result<Vec<u64>, StoreError> {
         let mut sums = vec![0_u64; spans.len()];
         let mut sum = Sum::default();
         self.visit_changes(spans, compacted, revision, |key, position, version| {
+            // `sum` only lends its buffer: each hash is moved on to the total of its span.
             sum.add(key, position, version);
             let total = &mut sums[place_in(spans, key).expect("only the keys of the spans are visited")];
             *total = total.wrapping_add(std::mem::take(&mut sum.hash));

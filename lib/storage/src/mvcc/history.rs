@@ -6,6 +6,9 @@
 //!
 //! As in etcd, history begins *at* the compacted revision: its events are still there, deletions
 //! included, but without the previous versions.
+//!
+//! A large deletion is a *range tombstone* at first. Its events exist only once it is *expanded*
+//! into deletions of single keys (`range_tombstones.rs`), so a page ends before it until then.
 
 use super::{
     Event, EventKind, KeyRange, KeyValue, Revision, StoreError, View,
@@ -80,8 +83,8 @@ impl<S: Reader> View<S> {
         }
     }
 
-    /// Reads from the page's next revision on. After an error, the page has a part of that
-    /// revision.
+    /// Adds events to the page, from its `next_revision` on, and advances that. After an error, the
+    /// page may have some of the events of its `next_revision`.
     fn fill(
         &self,
         page: &mut HistoryPage,
@@ -94,6 +97,7 @@ impl<S: Reader> View<S> {
         if from < compacted {
             return Err(StoreError::Compacted { requested: from, compacted });
         }
+        // History counts as compacted, too, where lost keys have ended without an event.
         self.check_unbroken(spans, from)?;
 
         // The log has the deletions of a range tombstone once all of it is expanded.
@@ -107,7 +111,8 @@ impl<S: Reader> View<S> {
         let logged = LoggedChange::span(Position { main: from, sub: 0 }, end);
         for (changes, entry) in self.snapshot.scan_heads(Space::Log, logged, Direction::Forward).enumerate() {
             let (log_key, head) = entry?;
-            // Most changes may be of other keys, so this does not take the entry apart.
+            // Most changes may be of other keys, so the entry is first decoded into borrowed
+            // slices, which cost no reference counts.
             let change =
                 LoggedChange::decode((&log_key[..], &head.bytes[..])).map_err(damaged(Space::Log))?;
             let is_full = page.events.len() >= limits.events_max
@@ -132,6 +137,8 @@ impl<S: Reader> View<S> {
         Ok(())
     }
 
+    /// The event of a change. With `prev_kv` it has the key's version before the change's revision,
+    /// unless the key was created in that revision.
     pub(super) fn event(&self, change: LoggedChange, prev_kv: bool) -> Result<Event, StoreError> {
         let main = change.position.main;
         let prev_kv = if prev_kv {
@@ -139,8 +146,10 @@ impl<S: Reader> View<S> {
                 Some(pointer) if pointer.position.main < main => {
                     Some(superseded_version(&self.snapshot, pointer)?)
                 }
+                // The first change of the revision has created the key.
                 None if change.position.sub == 0 => None,
-                // An earlier change of the same revision may have superseded it.
+                // An earlier change of the same revision may have superseded the version that is
+                // needed, so that is looked up by its key.
                 _ => version_at(&self.live(), &change.key, main - 1)?,
             };
             previous.map(|version| version.into_key_value(change.key.clone()))
@@ -159,6 +168,7 @@ impl<S: Reader> View<S> {
     }
 }
 
+/// The bytes of the keys and values in an event.
 pub(super) fn event_bytes(event: &Event) -> usize {
     let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
     bytes(&event.kv) + event.prev_kv.as_ref().map_or(0, bytes)

@@ -7,7 +7,8 @@
 //!
 //! The other database may have compacted its history. Of the revisions before the compacted one it
 //! has only versions that were there at the compacted one, so that their keys begin with a later
-//! version than the first. Here they are in `Current`, as if they had been swept.
+//! version than the first. Here they are only in `Current`, the space of newest versions, as if the
+//! sweep had removed their changes from `Log`.
 //!
 //! A change *at* the compacted revision can be watched, but the version before it is gone. It gets
 //! a pointer to a position that no change has, which no reader follows and no sweep finds.
@@ -44,7 +45,7 @@ use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, Stagi
 const BATCH_BYTES: usize = 4 << 20;
 /// The memory of a change beside its key and value.
 const CHANGE_BYTES: usize = 256;
-/// The `Meta` key of the last change of an import that is not complete.
+/// The `Meta` key under which an incomplete import records the position of its last change.
 const PROGRESS_KEY: Bytes = Bytes::from_static(&[2]);
 /// Stands for the version before a change at the compacted revision.
 pub(super) const COMPACTED_VERSION: VersionPointer =
@@ -74,8 +75,8 @@ impl<K: Kv> Store<K> {
     }
 
     /// Raises the revision by `amount` without a change of keys, and compacts all history. After a
-    /// restore of older data this makes clients read anew: their revisions are compacted, where
-    /// they would otherwise be given to other changes.
+    /// restore of older data this makes clients read anew. The revisions that they have seen are
+    /// then compacted, and are not given to other changes.
     ///
     /// # Errors
     /// When there is no such revision.
@@ -243,6 +244,7 @@ impl<T: Staging> Importer<T> {
         Ok(())
     }
 
+    /// Counts an entry with so many bytes of key and value, and flushes if the batch is full.
     fn written(&mut self, bytes: usize) -> Result<(), StoreError> {
         self.pending_bytes += bytes + CHANGE_BYTES;
         if self.pending_bytes < BATCH_BYTES { Ok(()) } else { self.flush_with_progress() }
@@ -264,16 +266,19 @@ impl<T: Staging> Importer<T> {
     }
 }
 
-/// Writes one change of another database.
+/// Writes one change of another database. It updates neither the counts of keys nor the size that a
+/// quota counts.
 pub(super) struct ChangeWriter<'a, T> {
     pub overlay: &'a mut Overlay<T>,
+    /// The state of the store that takes the change.
     pub state: State,
     /// Whether the key is attached to the lease that it names.
     pub has_lease: bool,
 }
 
 impl<T: Reader> ChangeWriter<'_, T> {
-    /// Adds a change that follows the one at `last`, and returns the version that it replaces.
+    /// Adds a change, and returns the version that it replaces. The change must be after the
+    /// position `last`, if that is given.
     pub fn add(&mut self, change: &KeyChange, last: Option<Position>) -> Result<Option<Version>, StoreError> {
         let KeyChange { kv, sub_revision, deleted } = change;
         let position = Position { main: kv.mod_revision, sub: *sub_revision };
@@ -295,6 +300,7 @@ impl<T: Reader> ChangeWriter<'_, T> {
             }
             None => None,
         };
+        // The number of the key's present version; 0 if it has none.
         let number = previous.as_ref().map_or(0, |(version, _)| version.version);
         let is_next = if *deleted { number > 0 } else { kv.version == number + 1 };
         // Compaction may have removed the version before.
@@ -330,9 +336,12 @@ impl<T: Reader> ChangeWriter<'_, T> {
         self.overlay.put(Space::Current, kv.key.clone(), version_of(kv, position).encode_current());
     }
 
-    /// Takes over a change that can be watched.
+    /// Takes over a change that can be watched. `previous` is the key's present version, decoded
+    /// and as it is in `Current`.
     fn log(&mut self, kv: &KeyValue, position: Position, deleted: bool, previous: Option<(Version, Bytes)>) {
         let compacted = self.state.compacted;
+        // A change at the compacted revision keeps its previous version only if that is of the same
+        // revision. A key's first version has none.
         let pointer = match previous {
             _ if !deleted && kv.version == 1 => None,
             Some((previous, value)) if position.main > compacted || previous.position.main == compacted => {

@@ -5,8 +5,9 @@
 //! one key out of a million would then cost a walk over all of them.
 //!
 //! # How it works
-//! The keys, in order, are divided into blocks of up to [`BLOCK_KEYS_MAX`]. `Count` has one entry a
-//! block: its fence, the lowest key that can be in the block, and the number of its keys. The first
+//! The keys, in order, are divided into blocks of up to [`BLOCK_KEYS_MAX`]. These have nothing to
+//! do with the blocks of a table on disk. The engine's space `Count` has one entry for each block:
+//! its *fence*, the lowest key that can be in the block, and the number of its keys. The first
 //! fence is below all keys. Entries are written in the same batch as the keys, so every view has
 //! matching counts, and they are as durable as the keys. A snapshot does not contain them: its
 //! receiver counts the keys once. The count of a range adds the counts of the blocks inside, and
@@ -39,7 +40,8 @@ use crate::kv::{Batch, Direction, Entry, Kv, KvError, Reader, Space, Span, succe
 const BLOCK_KEYS_MAX: usize = 1_024;
 /// The first byte of each entry's key, before the fence: the engine refuses empty keys.
 const FENCE_PREFIX: u8 = 0;
-/// A block with less than this fraction of the most keys is merged into the one before it.
+/// A block is small, and is merged into the one before it, if it has fewer keys than the maximum
+/// divided by this.
 const SMALL_FRACTION: usize = 8;
 
 /// A key that an operation has created or deleted.
@@ -64,6 +66,7 @@ impl CountChange {
 pub(super) struct KeyCounts {
     /// Never empty: the first fence is the empty key.
     blocks: BTreeMap<Bytes, u32>,
+    /// [`BLOCK_KEYS_MAX`], except in tests.
     block_keys_max: usize,
 }
 
@@ -125,8 +128,8 @@ impl KeyCounts {
         Ok(())
     }
 
-    /// Counts the blocks of a span again, whose lost keys are given up. A block that cannot be read
-    /// keeps its count.
+    /// Counts the blocks of a span again, after its lost keys were restored or given up. A block
+    /// that cannot be read keeps its count.
     pub fn recount<K: Reader>(&mut self, overlay: &mut Overlay<K>, span: &Span) {
         for fence in Vec::from_iter(self.overlapping(span).map(|(fence, _)| fence.clone())) {
             let _ = self.split(overlay, &fence);
@@ -152,6 +155,7 @@ impl KeyCounts {
         while let Some(fence) = fences.next() {
             let Some(count) = self.blocks.get_mut(&fence) else { continue };
             let is_last = fences.peek().is_none();
+            // The first and the last block may reach beyond the span, and are walked in that case.
             let is_within = fence >= span.start && (!is_last || span.end.is_none());
             let gone = if is_within {
                 *count
@@ -192,7 +196,8 @@ impl KeyCounts {
             .chain(after.take_while(|(fence, _)| span.end.as_ref().is_none_or(|end| *fence < end)))
     }
 
-    /// Walks a block and splits it into half-full ones.
+    /// Walks a block, and replaces it by blocks that are at most half full. For a small block, this
+    /// only corrects its count.
     fn split<K: Reader>(&mut self, overlay: &mut Overlay<K>, fence: &Bytes) -> Result<(), StoreError> {
         let next = self.blocks.range(successor(fence)..).next().map(|(fence, _)| fence.clone());
         let span = Span { start: fence.clone(), end: next };
@@ -213,7 +218,8 @@ impl KeyCounts {
         Ok(())
     }
 
-    /// Merges a small block into the one before it, if that has room.
+    /// Merges a small block into the one before it, if they are at most half full together.
+    /// Otherwise it only writes the block's count.
     fn merge<K>(&mut self, overlay: &mut Overlay<K>, fence: &Bytes) {
         let count = self.blocks[fence];
         let before = self.blocks.range_mut(..fence.clone()).next_back();
@@ -234,6 +240,7 @@ pub(super) fn count<R: Reader>(reader: &R, span: &Span) -> Result<u64, StoreErro
     if span.is_empty() {
         return Ok(0);
     }
+    // The block in which the span begins has the last fence up to its start.
     let up_to_start = Span { start: Bytes::new(), end: Some(successor(&block_key(&span.start))) };
     let Some((first, _)) = reader.first(Space::Count, up_to_start, Direction::Backward)? else {
         // A store whose blocks are not flushed yet.
@@ -261,11 +268,13 @@ pub(super) fn count<R: Reader>(reader: &R, span: &Span) -> Result<u64, StoreErro
     Ok(total)
 }
 
+/// Counts the keys of a span by reading each of them.
 fn walk<R: Reader>(reader: &R, span: Span) -> Result<u64, KvError> {
     reader.count(Space::Current, span)
 }
 
-/// Lets the counts of an engine be loaded, although some are lost. They stay wrong.
+/// Writes the first block with a count of 0 if damage has lost it, so that a salvage can load the
+/// counts. They stay wrong.
 pub(super) fn restore_first_fence(engine: &mut impl Kv) -> Result<(), KvError> {
     if engine.get(Space::Count, &block_key(&[]))?.is_some() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Makes a running store the copy of another database.
+//! Makes a running store the copy of another database, for a live migration or a standby.
 //!
 //! The copy begins with an empty store at the other's compacted revision. It then gets the *base*:
 //! the versions up to that revision. Each later revision is an ordinary operation. Leases are set
@@ -15,11 +15,12 @@ use crate::kv::{Kv, Space, Span};
 
 #[doc(hidden)]
 impl<K: Kv> Store<K> {
-    /// Durably drops all keys and leases, and continues at the revision `compacted`. The owner's
-    /// entries and the applied index stay, also if they were not flushed.
+    /// Durably drops all keys and leases, and continues at the revision `compacted`. The entries of
+    /// [`Store::set_meta`] and the applied index stay, also if they were not flushed.
     pub fn start_over(&mut self, compacted: Revision) -> Result<(), StoreError> {
         let mut importer = self.begin_import(compacted)?;
         for (key, value) in self.overlay.resident_entries(Space::Meta, Span::prefix(meta_key(b"")))? {
+            // The name follows the one byte that `meta_key` puts before it.
             importer.set_meta(&key[1..], value);
         }
         let installer = importer.finish(compacted, self.state.applied_index)?;
@@ -40,6 +41,7 @@ impl<K: Kv> Store<K> {
         self.counts.update(&mut self.overlay, &created_or_deleted)
     }
 
+    /// Adds one change, and lists its key in `created_or_deleted` if the number of keys changes.
     fn add_to_base(
         &mut self,
         change: &KeyChange,
@@ -51,12 +53,16 @@ impl<K: Kv> Store<K> {
             return Err(StoreError::FutureRevision { requested: kv.mod_revision, current: state.compacted });
         }
 
+        // The key is attached to its lease even if that has not been set yet.
         let mut writer = ChangeWriter { overlay: &mut self.overlay, state, has_lease: kv.lease != 0 };
         let replaced = writer.add(change, None)?;
+        // The change deletes a key that exists, or puts one that does not.
         if replaced.is_some() == *deleted {
             created_or_deleted.push(CountChange { key: kv.key.clone(), is_created: !deleted });
         }
 
+        // The writer leaves the quota's sum alone. It drops a replaced version from before the
+        // compacted revision, and keeps a deletion only at that revision.
         if let Some(dropped) = replaced.filter(|version| version.position.main < state.compacted) {
             self.overlay.account(&kv.key, -version_bytes(&kv.key, &dropped));
         }
@@ -66,7 +72,7 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
-    /// Sets or removes a lease, and leaves its keys as they are.
+    /// Sets a lease, or removes it for `None`, and leaves its keys as they are.
     pub fn set_lease(&mut self, id: LeaseId, ttl_seconds: Option<i64>) -> Result<(), StoreError> {
         if self.has_lease(id)? {
             self.overlay.remove(Space::Lease, lease_key(id));
@@ -78,7 +84,8 @@ impl<K: Kv> Store<K> {
         }
     }
 
-    /// Each lease with its seconds to live and whether it has a checkpoint, also before a flush.
+    /// All leases, including changes that are not flushed. Each has its id, the seconds that it was
+    /// granted, and whether it has a [checkpoint](Store::checkpoint_lease).
     pub fn present_leases(&self) -> Result<Vec<(LeaseId, i64, bool)>, StoreError> {
         let decode = |(key, value)| {
             let (id, _) = split_lease_key(key).map_err(damaged(Space::Lease))?;

@@ -7,6 +7,15 @@
 //! applies its part of each operation (`parts.rs`), gains spans by copies (`copy.rs`), and clears
 //! those that it loses (`clear.rs`). The size that a quota counts is defined in `quota.rs`. A
 //! damaged store goes on (`damage.rs`), and repairs itself from others (`repair.rs`).
+//!
+//! # Terms
+//! - The *owner* is the code that drives the store, such as the database's replica.
+//! - `Current`, `Log`, `Past` and the like are the engine's [spaces](crate::kv::Space). `Log`, the
+//!   *log of changes*, is the store's history, and not the replicated log.
+//! - A *position* is the revision of a change, with its number within that revision.
+//! - The *overlay* holds the changes that the engine does not have yet. A *flush* of the store
+//!   writes them to the engine as one batch, which does not make them durable.
+//! - The *head* of an entry is all of it but the user's value, which may be stored elsewhere.
 
 mod accounting;
 mod census;

@@ -17,8 +17,8 @@ use super::{
 /// The format that is written, and the newest that is read.
 const VERSION: u8 = 1;
 
-/// The longest list in a transaction: more than any sensible configuration allows, and little
-/// enough for memory.
+/// The longest list in a transaction: more than any sensible configuration allows, and few enough
+/// items to fit into memory.
 pub const TXN_LIST_ITEMS_MAX: usize = 65_536;
 
 /// The room that is reserved for an encoded put beside its key and value.
@@ -203,6 +203,7 @@ fn encode_txn(out: &mut Vec<u8>, txn: &TxnRequest) {
     }
 }
 
+/// `nesting_left` is the number of levels that may still follow, including this one.
 fn decode_txn(decoder: &mut Decoder, nesting_left: usize) -> Result<TxnRequest, DecodeError> {
     let nesting_left = nesting_left.checked_sub(1).ok_or(DecodeError::TooDeep)?;
     Ok(TxnRequest {
@@ -307,6 +308,7 @@ fn flags<const N: usize>(flags: [bool; N]) -> u8 {
     flags.iter().enumerate().map(|(bit, set)| u8::from(*set) << bit).sum()
 }
 
+/// Reads the byte of [`flags`], and refuses it if any further bit is set.
 fn split_flags<const N: usize>(decoder: &mut Decoder, what: &'static str) -> Result<[bool; N], DecodeError> {
     let byte = decoder.byte(what)?;
     if u32::from(byte) >= 1 << N {

@@ -5,6 +5,11 @@
 //! here first. [`Overlay::rollback`] undoes the changes since [`Overlay::begin`].
 //! [`Overlay::take_batch`] gives the last value of each key to the engine in one batch. Recently
 //! flushed keys stay in a [`VersionCache`].
+//!
+//! The overlay also carries what an operation needs to know about damage (`damage.rs`). Its reads
+//! fail in a *gap*, a span in which entries may be missing, unless the [`Tolerance`] or [`Ignored`]
+//! lets them pass. The *head* of an entry is the part without the user's value, which can be read
+//! even if that value is damaged.
 
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -25,7 +30,7 @@ use super::{
 use crate::arena::Arena;
 use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
 
-/// The sizes of superseded versions may take this fraction of the bytes for caches.
+/// The bytes for caches are divided by this to give the share of the sizes of superseded versions.
 const SIZES_FRACTION: usize = 16;
 
 /// The new value of each changed key of a space; `None` if the key is removed.
@@ -34,35 +39,47 @@ type Changes = BTreeMap<Bytes, Option<Bytes>>;
 /// The gaps that reads pass as if nothing were missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ignored {
+    /// No gap is ignored, as in every operation.
     None,
-    /// The sweep does without the changes that are lost.
+    /// Those of `Log`, because the sweep does without the changes that are lost.
     Log,
+    /// All gaps, because a repair has to see the entries as they are.
     All,
 }
 
+/// An engine, with the changes that it does not have yet.
 #[derive(Clone, Debug)]
 pub(super) struct Overlay<K> {
     pub engine: K,
-    /// Indexed by the number of the space.
+    /// The changes since the last batch, indexed by the number of the space.
     changes: [Changes; Space::COUNT],
     pub cache: VersionCache,
+    /// The sizes of the versions that recent puts have superseded, for the sweep.
     pub superseded: SupersededSizes,
-    /// The sizes that the operation adds to these, unless it is rolled back.
+    /// The position of each put of the last operation, and the bytes that it has superseded. The
+    /// next `begin` moves them to `superseded`, unless the operation is rolled back.
     superseding: Vec<(Position, i64)>,
     /// The key that the operation has last read from the cache or the engine, and what it found.
     fetched: Option<(Bytes, Option<Head>)>,
+    /// The newest events, for watches at other members.
     pub recent: RecentEvents,
+    /// The memory for the keys and values that are written.
     pub arena: Arena,
+    /// The large deletions whose keys are still in `Current` (`range_tombstones.rs`).
     pub tombstones: RangeTombstones,
     pub gaps: Gaps,
     /// Whether the engine keeps originals, for which the deletions within gaps are recorded.
     pub has_originals: bool,
+    /// Which unreadable values an original has, so that operations may supersede them.
     pub kept_values: KeptValues,
     pub ignored: Ignored,
     pub tolerance: Tolerance,
+    /// What the present operation did before a crash, if it is applied again (`first_outcome.rs`).
     pub first_outcome: FirstOutcome,
+    /// What the present operation has done without damaged data (`concessions.rs`).
     pub concessions: Concessions,
-    /// The second copy of the small spaces, as of the last batch (`damage.rs`).
+    /// A second copy of the small spaces ([`RESIDENT`]) as of the last batch, so that they survive
+    /// damage (`damage.rs`). It is `None` for an import, which needs none.
     pub resident: Option<MemorySnapshot>,
     /// Whether the sweep is held, so that range tombstones must keep compacted versions too.
     pub keeps_compacted: bool,
@@ -70,7 +87,7 @@ pub(super) struct Overlay<K> {
     pub sum_bytes: i64,
     /// That size for each of the spans that the owner has named (`sizes.rs`).
     pub spans: SpanSums,
-    /// The whole size at `begin`.
+    /// The value of `sum_bytes` at `begin`.
     sum_bytes_before: i64,
     /// The former content of `changes` for each change since `begin`, oldest first; `None` if the
     /// operation cannot be rolled back.
@@ -129,6 +146,7 @@ impl<K> Overlay<K> {
         for (put, bytes) in self.superseding.drain(..) {
             self.superseded.push(put, bytes);
         }
+        // With damage, the engine's history may differ from what operations have seen.
         if !self.gaps.is_empty() || self.tolerance > Tolerance::Strict {
             self.forget_history();
         }
@@ -149,7 +167,7 @@ impl<K> Overlay<K> {
         self.superseding.clear();
     }
 
-    /// Undoes the operation that was begun with `may_roll_back`.
+    /// Undoes the operation if it was begun with `may_roll_back`. Its concessions go in any case.
     pub fn rollback(&mut self) {
         self.concessions = Concessions::default();
         self.superseding.clear();
@@ -192,7 +210,10 @@ impl<K> Overlay<K> {
         self.change(space, key, None);
     }
 
+    /// Sets an entry, or removes it for `None`.
     pub fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        // A deletion within a gap is recorded, or a repair would take the key for a lost one and
+        // restore it from an original.
         let deletes_key = space == Space::Current && value.is_none();
         if self.has_originals && deletes_key && self.gaps.contains(space, &key) {
             let (record, content) = Deletions::record_of_key(&key);
@@ -231,9 +252,9 @@ impl<K> Overlay<K> {
         self.guard(Space::Current, key, found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
-    /// As [`Overlay::newest`] without the value, but the operation's next reads of the key search
-    /// nothing again. A comparison, a put and a move to `Past` each need it. If the value
-    /// `is_wanted`, it is included where that costs no further read.
+    /// As [`Overlay::newest`] without the value, but it remembers the entry for the operation's
+    /// next reads of the key: a comparison, a put and a move to `Past` each need it. If `is_wanted`
+    /// is set, the value is included where that costs no further read.
     pub fn fetch(&mut self, key: &Bytes, is_wanted: bool) -> Result<Option<Head>, KvError>
     where
         K: Reader,
@@ -249,17 +270,19 @@ impl<K> Overlay<K> {
         let head = match self.cache.get(key, is_wanted) {
             None => self.guard(Space::Current, key, self.engine.get_head(Space::Current, key)?.map(copy))?,
             cached if is_wanted => cached,
-            // Keeping it would cost as much as finding it again.
+            // Remembering a cached entry would cost as much as finding it in the cache again.
             cached => return Ok(cached),
         };
-        // Whether a gap may be passed depends on the reader.
+        // Nothing is remembered while there are gaps, because the next read may have a stricter
+        // tolerance, and must then fail where this one has found nothing.
         self.fetched = self.gaps.is_empty().then(|| (key.clone(), head.clone()));
         Ok(head)
     }
 
     /// As [`Overlay::newest`] with the value, for a version that is superseded. If the tolerance
-    /// allows it, a damaged value is left out, and noted as unread. If its error may pass, an
-    /// original must have it first.
+    /// allows it, a damaged value is left out, and noted as unread. If its error may pass, the
+    /// value might be read later, so an original must have it first. Until then this fails, and
+    /// asks for one.
     pub fn superseded(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError>
     where
         K: Reader,
@@ -269,7 +292,7 @@ impl<K> Overlay<K> {
             Err(error) => error,
         };
 
-        // With `Refusing`, a failure would refuse the operation.
+        // With `Refusing` the operation cannot wait for an original: a failure would refuse it.
         let needs_original = error.may_pass() && self.tolerance < Tolerance::Refusing;
         let error = StoreError::from(error);
         if !error.is_damage() || self.tolerance == Tolerance::Strict {
@@ -299,8 +322,9 @@ impl<K> Overlay<K> {
         Ok((key, whole.unwrap_or(head.bytes)))
     }
 
-    /// Takes over the gaps after the engine has lost blocks. The cache must lose their keys, too:
-    /// an operation would change one of them, and the repair would then bring back the old version.
+    /// Takes over the gaps after the engine has lost blocks. The cache must forget the lost keys
+    /// too. Otherwise an operation could change one of them, and the repair would then bring back
+    /// the old version.
     pub fn set_gaps(&mut self, gaps: Gaps) {
         self.gaps = gaps;
         self.fetched = None;
@@ -308,7 +332,8 @@ impl<K> Overlay<K> {
         self.forget_history();
     }
 
-    /// Notes that no key of a span exists any more, whatever a gap has lost there.
+    /// Notes that no key of a span exists any more, whatever a gap has lost there. The span is
+    /// computed only if there are gaps.
     pub fn note_deleted(&mut self, span: impl FnOnce() -> Span) {
         if !self.gaps.is_empty() {
             let span = span();
@@ -338,8 +363,8 @@ impl<K> Overlay<K> {
         self.changes[space as usize].iter()
     }
 
-    /// Work that takes the engine for the whole content needs it to have all keys, their history
-    /// and the leases. Changes of `Meta` and `Count` may still wait.
+    /// Checks that the engine has all keys, their history and the leases, for work that reads it
+    /// without the overlay. Changes of `Meta` and `Count` may still wait.
     pub fn assert_content_flushed(&self) {
         for space in Space::ALL.into_iter().filter(|space| !matches!(space, Space::Meta | Space::Count)) {
             let waiting = self.changes[space as usize].len();
@@ -347,7 +372,7 @@ impl<K> Overlay<K> {
         }
     }
 
-    /// The gaps that reads of a space must not pass.
+    /// The gaps that reads of a space must not pass; `None` if they may pass all.
     #[inline]
     fn guards(&self, space: Space) -> Option<&Gaps> {
         let is_ignored = match (self.ignored, space) {
@@ -359,6 +384,7 @@ impl<K> Overlay<K> {
         (!is_ignored).then_some(&self.gaps)
     }
 
+    /// Passes on the result of a read, but fails if it has found nothing within such a gap.
     #[inline]
     fn guard<T>(&self, space: Space, key: &[u8], found: Option<T>) -> Result<Option<T>, KvError> {
         match self.guards(space) {
@@ -367,6 +393,7 @@ impl<K> Overlay<K> {
         }
     }
 
+    /// The part of a span before the first such gap, and the error with which a scan then ends.
     fn limit<T>(&self, space: Space, span: Span, direction: Direction) -> (Span, Option<Result<T, KvError>>) {
         match self.guards(space) {
             Some(gaps) => gaps.limit(space, span, direction),
@@ -374,7 +401,8 @@ impl<K> Overlay<K> {
         }
     }
 
-    /// The entry, if it is known without reading the engine.
+    /// The entry, if it is known without reading the engine. `Some(None)` means that it is known to
+    /// be absent.
     fn known(&self, space: Space, key: &[u8], with_value: bool) -> Option<Option<Bytes>> {
         if let Some(changed) = self.changes[space as usize].get(key) {
             return Some(changed.clone());
@@ -432,7 +460,7 @@ impl<K> Overlay<K> {
         batch
     }
 
-    /// Drops the changes, and what was known of the engine's content.
+    /// Drops the changes, and what was known of the engine's content, after that was replaced.
     pub fn discard(&mut self) {
         self.undo = None;
         self.fetched = None;

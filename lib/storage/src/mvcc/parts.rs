@@ -1,9 +1,11 @@
 //! Applies the parts of an operation that concern some spans of a divided keyspace.
 //!
-//! Stores that hold different spans must give a change the same position. So an operation takes a
-//! revision whether or not it changes a key here, and the sub-revision of a change is the number of
-//! its step. All keys of one deletion share that position, as those of a range tombstone do. The
-//! position thus depends neither on the spans nor on the keys of other stores.
+//! Stores that hold different spans must give a change the same *position*: the same revision and
+//! sub-revision. So an operation takes a revision whether or not it changes a key here, and the
+//! sub-revision of a change is the number of its *step*, that is, of its read, put or deletion
+//! within the operation (`steps.rs`). All keys of one deletion share that position, as those of a
+//! large deletion do in any store (`range_tombstones.rs`). The position thus depends neither on the
+//! spans nor on the keys of other stores.
 
 use super::{
     Decision, DeleteRequest, Event, Events, KeyRange, Operation, RangeRequest, RangeResponse, Revision, Step,
@@ -63,7 +65,9 @@ impl<K: Kv> Store<K> {
         let revision = self.state.revision + 1;
         let mut applied = AppliedParts { parts: Ok(Vec::new()), revision, events: Vec::new(), later: None };
 
-        // The previous values of a range or a lease may be many, and of keys that nobody watches.
+        // The events are kept in memory if watches at other members have lately asked for previous
+        // versions (`recent_events.rs`). For a range or a lease they are not collected for that
+        // alone: the previous values may be many, and of keys that nobody watches.
         let is_revocation = matches!(operation, Operation::LeaseRevoke { .. });
         let is_bounded = || operation.all_keys(&mut |_| true) && !is_revocation;
         let is_kept = self.overlay.recent.is_wanted(revision)
@@ -73,6 +77,8 @@ impl<K: Kv> Store<K> {
         let events = if is_kept { Events::Collect } else { events };
 
         let mut sub_revisions = Vec::new();
+        // A damaged store may be told that the operation changed no key when it was first applied,
+        // before a crash. It is then not run again (`first_outcome.rs`).
         let is_skipped = self.overlay.must_change_nothing() && !is_revocation;
         applied.parts = match (operation, spans) {
             (Operation::LeaseRevoke { id }, _) => {
@@ -83,6 +89,7 @@ impl<K: Kv> Store<K> {
             }
             (_, []) => Ok(Vec::new()),
             _ if is_skipped => Err(skipped()),
+            // A shortcut for a plain put, which needs no decision and has no result.
             (Operation::Put(put), [span]) if put.is_blind() && span.contains(&put.key) => {
                 let done = self.run_alone(events, &mut applied, |execution| execution.put(put));
                 done.map(|()| vec![Part::default()])
@@ -90,6 +97,8 @@ impl<K: Kv> Store<K> {
             _ => self.run_parts(operation, decision, spans, events, &mut applied, &mut sub_revisions),
         };
 
+        // The error of a skipped operation looks fatal, but nothing has to be taken back. If the
+        // operation must be repeated after a repair, `take_back` fails, and no revision is taken.
         if !is_skipped
             && let Err(error) = &applied.parts
             && error.is_fatal()
@@ -99,11 +108,13 @@ impl<K: Kv> Store<K> {
             applied.later = None;
         }
         self.state.revision = revision;
+        // This records what the operation has done without damaged data, which may cost its answer.
         if let Some(error) = self.settle_concessions(revision, &mut applied.events) {
             applied.parts = Err(error);
         }
 
         if is_kept && applied.later.is_none() {
+            // Only `run_parts` lists sub-revisions. The other operations have the single step 0.
             let sub_revisions = sub_revisions.into_iter().chain(std::iter::repeat(0));
             self.overlay.recent.add(revision, sub_revisions.zip(&applied.events));
         } else {
@@ -156,6 +167,7 @@ impl<K: Kv> Store<K> {
 
         let mut parts = vec![Part { path: decision.path, results: Vec::new() }; spans.len()];
         let mut spans: Vec<(&Span, &mut Part)> = spans.iter().zip(&mut parts).collect();
+        // A span with many keys to delete gets a range tombstone, and leaves the list of spans.
         if let Operation::Delete(delete) = operation {
             for (span, part) in std::mem::take(&mut spans) {
                 let request = within(delete, span);
@@ -183,6 +195,8 @@ impl<K: Kv> Store<K> {
         Ok(parts)
     }
 
+    /// Makes the decision from this store's keys, unless it is told the path of the first time. Its
+    /// reads never take a lost key for absent.
     fn decide(&mut self, operation: &Operation) -> Result<Decision, StoreError> {
         if let Operation::Txn(txn) = operation
             && let Some(path) = self.overlay.first_path(txn)?
@@ -208,6 +222,8 @@ impl<K: Kv> Store<K> {
             check_key(&put.key)?;
             let lease = check_lease(&self.overlay.live(), put);
             let key = if decision.missing.contains(&put.key) { Err(StoreError::KeyNotFound) } else { Ok(()) };
+            // A put on its own reports a missing lease first, and one in a transaction a missing
+            // key.
             if matches!(operation, Operation::Put(_)) { lease.and(key)? } else { key.and(lease)? }
         }
 
@@ -217,7 +233,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
-        // A whole store notices only while it runs the steps that one has deleted a needed key.
+        // An earlier step may delete a key whose value or lease a put keeps. An undivided store
+        // finds that out while it runs the steps. Here the stores without that key must refuse too.
         for (place, step) in steps.iter().enumerate() {
             let Some(key) = step.needed_key() else { continue };
             let deletes_key =
@@ -230,10 +247,12 @@ impl<K: Kv> Store<K> {
     }
 }
 
+/// The part of a deletion that lies in `span`.
 fn within(delete: &DeleteRequest, span: &Span) -> DeleteRequest {
     DeleteRequest { range: delete.range.within(span), prev_kv: delete.prev_kv }
 }
 
+/// Runs the part of a step that lies in `span`, and returns its entry for [`Part::results`].
 fn run_step<K: Kv>(
     execution: &mut Execution<'_, K>,
     step: Step,

@@ -8,7 +8,8 @@
 //! # What counts
 //! Each version counts once, with its key, its value and `VERSION_BYTES`, until the sweep removes
 //! it. A deletion counts like a version without a value, and a lease counts `LEASE_BYTES`. etcd
-//! stores all of this and more. The owner's entries do not count.
+//! stores all of this and more. The named entries that the store's owner keeps in the space `Meta`
+//! do not count.
 //!
 //! # How it works
 //! Whatever adds or removes a version, a deletion or a lease also updates the sum. A put only adds,
@@ -21,13 +22,14 @@
 //!
 //! # Guarantees
 //! The size never includes more than etcd would store, except for history that a hold keeps
-//! (`retention.rs`), and, until the repair, for compacted versions whose successors were lost.
-//! Those may stay counted if keys were lost too, and the store was reopened before their repair.
+//! (`retention.rs`), and except for some compacted versions in a damaged store. The sweep cannot
+//! find a version if the change that superseded it was lost, so it counts until the repair. It may
+//! stay counted if keys were lost too, and the store was reopened before their repair.
 //!
-//! It is too low while the store is being counted, while range tombstones are expanded, and while
-//! compacted history is being removed: new data is then assumed to take the place of that history,
-//! so that a slow sweep causes no refusal. A further compaction or a restart ends that allowance,
-//! or frequent compactions would suspend the quota.
+//! It is too low while the store is being counted, while the keys of large deletions are being
+//! removed (`range_tombstones.rs`), and while compacted history is being removed: new data is then
+//! assumed to take the place of that history, so that a slow sweep causes no refusal. A further
+//! compaction or a restart ends that allowance, or frequent compactions would suspend the quota.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -58,7 +60,9 @@ impl<K: Kv> Store<K> {
     /// [`Store::is_counting`].
     pub fn quota_bytes(&self) -> u64 {
         let sum = self.sum();
-        // The sweep cannot remove more than there was at the compaction.
+        // `ceiling` is the size at the compaction. Growth beyond it is taken to replace compacted
+        // history, and does not count. But the sweep cannot remove more than there was then, so at
+        // least the sum without the ceiling remains.
         self.sizing.ceiling.map_or(sum, |ceiling| sum.min(ceiling).max(sum.saturating_sub(ceiling)))
     }
 
@@ -76,7 +80,7 @@ impl<K: Kv> Store<K> {
     pub fn count_step(&mut self, entries_max: usize) -> Result<Sweep, StoreError> {
         let Some(recount) = &mut self.sizing.recount else { return Ok(Sweep::Done) };
         match recount.advance(entries_max, &mut |_, _| {}) {
-            // Its snapshot keeps the damage, whatever is repaired.
+            // The count reads a snapshot, which stays damaged after a repair. So it begins anew.
             Err(error) if error.is_damage() => {
                 self.restart_count()?;
                 return Err(error);
@@ -101,6 +105,7 @@ impl<K: Kv> Store<K> {
         self.overlay.sum_bytes = stored.map_or(0, u64::cast_signed);
         self.overlay.spans = SpanSums::default();
         self.sizing = Sizing { recount, stored, ceiling: None, census: None };
+        // Damage must not keep the store from opening. The count has then begun anew.
         match self.count_step(FIRST_STEP_ENTRIES) {
             Err(error) if !error.is_damage() => Err(error),
             _ => Ok(()),
@@ -134,7 +139,7 @@ impl<K: Kv> Store<K> {
         !self.is_counting() && self.sizing.stored != Some(self.sum())
     }
 
-    /// Adds the sum to the batch that has this encoded state.
+    /// Adds the sum to the batch that has this encoded state, unless the sum is incomplete.
     pub(super) fn put_size(&mut self, state: &[u8]) {
         if self.is_counting() {
             return;
@@ -150,7 +155,8 @@ impl<K: Kv> Store<K> {
         self.sizing.ceiling = (!self.is_counting()).then(|| self.sum());
     }
 
-    /// Records that the sweep has done all that it may.
+    /// Records that the sweep has done all that it may. The allowance for compacted history ends,
+    /// unless a hold keeps some of that history.
     pub(super) fn end_sweep(&mut self) {
         if !self.is_sweep_held() {
             self.sizing.ceiling = None;
@@ -158,7 +164,8 @@ impl<K: Kv> Store<K> {
     }
 
     fn sum(&self) -> u64 {
-        // The sweep may remove what is not counted yet.
+        // The sum can be negative during a count, because the sweep may remove what is not counted
+        // yet.
         self.overlay.sum_bytes.max(0).cast_unsigned()
     }
 }

@@ -1,5 +1,8 @@
 //! Answers range requests: revision, filters, order, limit and count.
 //!
+//! The store and its views call [`range`]. In a divided keyspace, each *part* of a range is read
+//! separately, and [`RangeRequest::answer_from`] joins the results.
+//!
 //! The rules are etcd's, quirks included, because clients rely on them:
 //! - `count` is the number of keys in the range at that revision, whatever the limit and the
 //!   filters leave out; `more` says that the limit left out some.
@@ -123,6 +126,9 @@ impl RangeRequest {
     }
 
     /// The request whose answers for the parts of the range suffice for [`Self::answer_from`].
+    ///
+    /// It asks for one key beyond the limit, which shows whether there are more, and for the values
+    /// if the answer is sorted by them.
     pub fn for_part(&self) -> RangeRequest {
         RangeRequest {
             limit: if self.limit > 0 { self.limit.saturating_add(1) } else { 0 },
@@ -158,6 +164,7 @@ pub(super) fn range<R: Reader>(
     } else {
         reader.without_values(|reader| answer(reader, window, request))
     }?;
+    // A newer key would mean that the engine's snapshot has changed. It must not reach a client.
     match response.kvs.iter().find(|kv| kv.mod_revision > window.newest) {
         None => Ok(response),
         Some(newer) => Err(StoreError::Engine(format!(
@@ -167,6 +174,7 @@ pub(super) fn range<R: Reader>(
     }
 }
 
+/// Answers with this reader, which gives values only if the request needs them.
 fn answer<R: Reader>(
     reader: &LiveReader<'_, R>,
     window: Window,
@@ -199,6 +207,7 @@ fn answer<R: Reader>(
 
     let backward = request.is_backward();
     let direction = if backward { Direction::Backward } else { Direction::Forward };
+    // Counts the keys of the range that follow `key` in the direction of reading.
     let count_beyond = |key: &[u8]| {
         let rest = match direction {
             Direction::Forward => Span { start: successor(key), end: span.end.clone() },
@@ -218,10 +227,13 @@ fn answer<R: Reader>(
     collect(entries, request, backward, count_beyond)
 }
 
-/// An entry that is decoded only if it is in the answer.
+/// A key that may belong to the answer, in the form in which it was read. [`collect`] decodes it
+/// only when it gets that far.
 enum Candidate {
+    /// A key, and its entry in `Current`, the engine's space of newest versions.
     Encoded(Bytes, Bytes),
     Decoded((Bytes, Version)),
+    /// A key that a part of the range has given.
     Found(KeyValue),
 }
 
@@ -248,6 +260,7 @@ fn collect(
 ) -> Result<RangeResponse, StoreError> {
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let by_key = request.sort_target == SortTarget::Key;
+    // Whether the keys for the answer are the first ones that are read and pass the filters.
     let in_order = match request.sort_order {
         // Without an order the first keys are taken, whatever the sort target.
         SortOrder::None => !has_filters(request) || by_key,
@@ -285,6 +298,7 @@ fn collect(
         }
     }
 
+    // The second case is etcd's quirk: the first keys are sorted by a target without an order.
     if !in_order || (!by_key && request.sort_order == SortOrder::None) {
         sort(&mut kvs, request);
     }

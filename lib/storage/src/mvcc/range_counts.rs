@@ -6,9 +6,10 @@
 //! the rest, a list would take quadratic time.
 //!
 //! # How it works
-//! The newest revision has counts by blocks (`key_counts.rs`). The count at an old revision is the
-//! newest count, minus the keys that were created since, plus those that were deleted since: the
-//! log of changes has both. If that log is longer than the range, the range is walked instead.
+//! For the newest revision, the store keeps the number of keys in each block of neighbouring keys
+//! (`key_counts.rs`). The count at an old revision is the newest count, minus the keys that were
+//! created since, plus those that were deleted since: the log of changes has both. If that log is
+//! longer than the range, the range is walked instead.
 //!
 //! A count at an old revision never changes. So a view with a [`CountCache`](crate::kv::CountCache)
 //! remembers it, and the next page only counts the keys between the two starts.
@@ -27,13 +28,14 @@ use super::{
 };
 use crate::kv::{Direction, Reader, Space, Span};
 
-/// The number of keys in `span` at `revision`, which must be in the window.
+/// The number of keys in `span` at `revision`, which must be one that `window` lets a request read.
 pub(super) fn count_at<R: Reader>(
     reader: &LiveReader<'_, R>,
     window: Window,
     span: &Span,
     revision: Revision,
 ) -> Result<u64, StoreError> {
+    // The stored counts may be wrong where damage has lost keys.
     if let Some(gaps) = window.gaps {
         gaps.check(Space::Current, span)?;
     }
@@ -45,6 +47,8 @@ pub(super) fn count_at<R: Reader>(
 
     let count = match cache.nearest(revision, span) {
         None => count_uncached(reader, window, span, revision)?,
+        // The cache knows the count of a longer span with the same end. The keys between the two
+        // starts are subtracted from it.
         Some((start, from_start)) => {
             let gap = Span { start, end: Some(span.start.clone()) };
             difference(from_start, count_uncached(reader, window, &gap, revision)?)?
@@ -54,6 +58,7 @@ pub(super) fn count_at<R: Reader>(
     Ok(count)
 }
 
+/// As [`count_at`], without the cache.
 fn count_uncached<R: Reader>(
     reader: &LiveReader<'_, R>,
     window: Window,
@@ -64,12 +69,14 @@ fn count_uncached<R: Reader>(
         return Ok(0);
     }
     if revision == window.newest {
+        // The stored counts lag behind within an operation that has created or deleted keys.
         if window.counts_are_current {
             return key_counts::count(reader, span);
         }
         return Ok(reader.count(Space::Current, span.clone())?);
     }
-    // The log lacks the deletions of a range tombstone until they are expanded.
+    // The log of changes lacks the deletions of a large range, a range tombstone, until the store
+    // has expanded it into single keys.
     if window.counts_are_current && reader.tombstones.first_overlapping(span, revision + 1).is_none() {
         let newest = key_counts::count(reader, span)?;
         if let Some(count) = undo_changes(reader, window, span, revision, newest)? {
@@ -79,7 +86,8 @@ fn count_uncached<R: Reader>(
     reader.without_values(|reader| count_by_walk(reader, span, revision))
 }
 
-/// Derives the count at `revision` from the `newest` count. `None` if a walk would read less.
+/// Derives the count at `revision` from `newest`, the span's present number of keys. `None` if
+/// there are more changes since than keys, so that a walk of the span would read less.
 fn undo_changes<R: Reader>(
     reader: &R,
     window: Window,
@@ -87,7 +95,7 @@ fn undo_changes<R: Reader>(
     revision: Revision,
     newest: u64,
 ) -> Result<Option<u64>, StoreError> {
-    // A revision has at least one change.
+    // The number of revisions serves as a lower estimate of the number of changes.
     if window.newest.abs_diff(revision) > newest {
         return Ok(None);
     }
@@ -108,6 +116,7 @@ fn undo_changes<R: Reader>(
     difference(newest + deleted, created).map(Some)
 }
 
+/// Subtracts one count from another. A negative result is an error: the store is inconsistent.
 fn difference(whole: u64, part: u64) -> Result<u64, StoreError> {
     let wrong =
         || StoreError::Engine(format!("expected at most {whole} keys in a part of a range, found {part}"));

@@ -49,7 +49,9 @@ impl RangeCursor {
         (!span.is_empty()).then(|| RangeRequest { range: span.into(), limit, ..request.clone() })
     }
 
-    /// The page that begins here, from the first keys that [`Self::rest_of`] has found.
+    /// Makes the page that begins here. `found` has the first keys of the answer to
+    /// [`Self::rest_of`], and its `more` says whether others follow. This is for a caller that gets
+    /// the keys from elsewhere than one view.
     pub fn page(&self, request: &RangeRequest, found: RangeResponse) -> RangePage {
         let RangeResponse { mut kvs, more, .. } = found;
         let left = request.limit_keys().saturating_sub(self.skipped);
@@ -127,7 +129,7 @@ impl<S: Reader> View<S> {
     }
 }
 
-/// A page at the `old` revision, or at the newest.
+/// Reads a page at the revision `old`, or at the newest one if that is `None`.
 fn read_page<R: Reader>(
     live: &LiveReader<'_, R>,
     span: Span,
@@ -144,12 +146,14 @@ fn read_page<R: Reader>(
     }
 }
 
+/// The newest versions of the keys of `span`, in order.
 fn newest<R: Reader>(
     reader: &R,
     span: Span,
     cursor: &RangeCursor,
 ) -> impl Iterator<Item = Result<(Bytes, Version), StoreError>> {
-    // Clients often request the first page only, and repeat that request: its scan may be cached.
+    // Clients often request the first page only, and repeat that request: the engine may cache what
+    // its scan reads, but not what further pages read.
     let is_first = cursor.after.is_none();
     // Exactly one of the two scans runs. They have different types.
     let first = is_first.then(|| reader.scan(Space::Current, span.clone(), Direction::Forward));
@@ -160,6 +164,7 @@ fn newest<R: Reader>(
     })
 }
 
+/// Takes keys from `found` until the page is full, the request's limit is reached, or none is left.
 fn fill_page(
     mut found: impl Iterator<Item = Result<(Bytes, Version), StoreError>>,
     request: &RangeRequest,

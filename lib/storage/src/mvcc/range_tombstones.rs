@@ -7,11 +7,12 @@
 //!
 //! # How it works
 //! A deletion of many keys ([`RANGE_TOMBSTONE_KEYS_MIN`](super::RANGE_TOMBSTONE_KEYS_MIN)) only
-//! writes a [`RangeTombstone`]: the range and the position of the deletion. From then on, a version
-//! in `Current` that lies in the range and is older than the tombstone counts as deleted at the
-//! tombstone's position. Readers go through [`LiveReader`], which hides such versions, or walk the
-//! versions of a key and add the deletion themselves. The counts of the range are set to zero
-//! together with the tombstone, so the answer knows how many keys were deleted.
+//! writes a [`RangeTombstone`]: the range and the *position* of the deletion, which is its revision
+//! and sub-revision. From then on, a version in `Current`, the engine's space of newest versions,
+//! that lies in the range and is older than the tombstone counts as deleted at the tombstone's
+//! position. Readers go through [`LiveReader`], which hides such versions, or walk the versions of
+//! a key and add the deletion themselves. The stored counts of the range's keys (`key_counts.rs`)
+//! are set to zero together with the tombstone, so the answer knows how many keys were deleted.
 //!
 //! [`Store::compact_step`](super::Store::compact_step) expands tombstones into deletions of single
 //! keys, the oldest tombstone first and some keys at a time: the version becomes a superseded one,
@@ -27,14 +28,14 @@
 //! Answers, counts, hashes and the keys of leases are always those of an immediate deletion. Only
 //! events are late: they exist once the whole tombstone is expanded. Until then history ends before
 //! the tombstone for every range that overlaps it ([`RangeTombstones::first_overlapping`]), and
-//! watches of such ranges wait. If a deleted key is lost before its expansion, its lease may go on
-//! listing it.
+//! watches of such ranges wait. If damage loses a deleted key before its expansion, its lease may
+//! go on listing it.
 //!
 //! # Cost
-//! The operation itself writes one count a block, some hundreds for half a million keys. While
-//! there are tombstones, a reader compares the position of each key in their ranges, and a scan
-//! skips the deleted ones. Values that are compacted before they are expanded are not written
-//! again.
+//! The operation itself writes one count for each block of keys, some hundreds for half a million
+//! keys. While there are tombstones, a reader compares the position of each key in their ranges,
+//! and a scan skips the deleted ones. Values that are compacted before they are expanded are not
+//! written again.
 //!
 //! # Left out
 //! Deletions within transactions, deletions that return the previous versions, and those of a
@@ -106,7 +107,8 @@ impl RangeTombstones {
         self.0.iter().find(concerns).map(|tombstone| tombstone.position.main)
     }
 
-    /// The position at which a tombstone deleted the version of `key` that is `value` in `Current`.
+    /// The position of the oldest tombstone that has deleted a version of `key`; `None` if none
+    /// has. `value` is the encoded version, as in `Current`.
     pub fn deletion(&self, key: &[u8], value: &Bytes) -> Result<Option<Position>, DecodeError> {
         if !self.0.iter().any(|tombstone| tombstone.span.contains(key)) {
             return Ok(None);
@@ -142,7 +144,7 @@ impl RangeTombstones {
 
 /// A reader that hides what range tombstones deleted.
 pub(super) struct LiveReader<'r, R> {
-    /// Shows deleted versions too.
+    /// The reader beneath, which shows the deleted versions too.
     pub inner: &'r R,
     pub tombstones: &'r RangeTombstones,
 }
@@ -171,14 +173,16 @@ impl<R: Reader> LiveReader<'_, R> {
         }
     }
 
+    /// Whether an entry is visible. Tombstones hide only newest versions and their ties to leases.
     fn is_live(&self, space: Space, key: &[u8], value: &Bytes) -> Result<bool, KvError> {
         if self.tombstones.is_empty() {
             return Ok(true);
         }
         match space {
             Space::Current => Ok(self.tombstones.deletion(key, value).map_err(damaged)?.is_none()),
-            // A lease loses a key when the key is deleted. A key without an entry is not deleted but
-            // lost, and only the last copy reads past that.
+            // A lease loses a key when the key is deleted. A listed key without an entry in
+            // `Current` was not deleted but lost to damage. The read of it fails, unless the store
+            // is the last copy and may pass gaps. It then stays listed.
             Space::LeaseKey => {
                 let (_, key) = split_lease_key(Bytes::copy_from_slice(key)).map_err(damaged)?;
                 match self.inner.get_beginning(Space::Current, &key)? {

@@ -15,6 +15,7 @@ const WANTED_REVISIONS: Revision = 8_192;
 /// The most bytes of memory that they take, without the spare room of their queue.
 const BYTES_MAX: usize = 8 << 20;
 
+/// The events of the last revisions. `parts.rs` adds them, and `event_pages.rs` reads them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentEvents {
     /// Oldest first.
@@ -36,17 +37,19 @@ struct KeptEvent {
 }
 
 impl RecentEvents {
-    /// Notes a request to a store at this revision.
+    /// Notes that a peer has asked for previous versions while the store is at this revision.
     pub fn want(&mut self, revision: Revision) {
         self.wanted_until = revision + WANTED_REVISIONS;
     }
 
+    /// Whether the events of this revision are to be collected.
     pub fn is_wanted(&self, revision: Revision) -> bool {
         revision <= self.wanted_until
     }
 
     /// Adds all events of a revision, with their sub-revisions.
     pub fn add<'e>(&mut self, revision: Revision, events: impl Iterator<Item = (u32, &'e Event)>) {
+        // The kept revisions must have no hole, so after one the queue begins again.
         if revision != self.whole.end {
             *self = Self { whole: revision..revision, wanted_until: self.wanted_until, ..Self::default() };
         }
@@ -61,12 +64,14 @@ impl RecentEvents {
                 && let Some(oldest) = self.events.pop_front()
             {
                 self.bytes -= oldest.bytes;
+                // Further events of that revision may stay in the queue, but are never given out.
                 self.whole.start = oldest.event.kv.mod_revision + 1;
             }
         }
     }
 
-    /// The events from a revision on and before `end`, if all of them are kept.
+    /// The events from a revision on and before `end`, each with its sub-revision. `None` unless
+    /// all of them are kept.
     pub fn between(&self, from: Revision, end: Revision) -> Option<impl Iterator<Item = (u32, &Event)>> {
         let are_kept = self.whole.start <= from && from < end && end <= self.whole.end;
         if !are_kept {

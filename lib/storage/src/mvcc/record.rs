@@ -11,25 +11,28 @@
 //! | LeaseKey  | lease id, user key                      | nothing                                                 |
 //! | Meta      | 0                                       | the store's state and its range tombstones (`state.rs`) |
 //! |           | 1 and a name                            | an entry of the owner                                   |
+//! |           | 2                                       | how far an import is (`import.rs`) |
 //! |           | 3                                       | where the history of copied spans begins (`retention.rs`) |
 //! |           | 4                                       | the size that a quota counts (`quota.rs`)               |
 //! |           | 5                                       | the spans in which entries may be missing (`gaps.rs`)   |
 //! |           | 6                                       | the entries whose values are damaged (`damage.rs`)      |
+//! |           | 8 and a record                          | a deletion in a gap (`deletions.rs`) |
 //! | Count     | 0 and the lowest key of a block         | number of user keys in the block (`key_counts.rs`)      |
 //!
-//! A read of newest versions touches `Current` only, and a page only its own entries. Older
-//! versions are found by following pointers back from there or from a milestone (`versions.rs`).
-//! Nothing has to be rebuilt at start.
+//! A read of newest versions touches `Current` only, and a page only its own entries. Each change
+//! in `Log` points to the previous version of its key. Older versions are found by following these
+//! pointers back from the newest one, or from a *milestone*, which is a copy of a pointer that can
+//! be found by its key (`versions.rs`). Nothing has to be rebuilt at start.
 //!
 //! A user's value is at the end of each entry that has it. So an engine can keep one copy of it for
-//! all of them ([`split`]), and the rest of an entry can be decoded without it.
+//! all of them ([`split`]), and the rest of an entry, its *head*, can be decoded without it.
 //!
 //! Numbers in keys are big-endian, so that they sort. A user key inside a longer key is escaped: a
 //! zero byte becomes `00 ff`, and the end is `00 01`. So no encoded key is a prefix of another, and
 //! encoded keys sort like the plain ones.
 //!
 //! Each value begins with a format byte, so that a later format can be recognized without rewriting
-//! old values. Counts are only four bytes: they can be computed again.
+//! old values. Counts are plain four-byte numbers without one, because they can be computed again.
 
 use bytes::Bytes;
 
@@ -70,7 +73,10 @@ const MILESTONE_VERSIONS: i64 = 16;
 /// etcd's revision of a change: the store's revision, and the change's number within it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
+    /// The revision of the store.
     pub main: Revision,
+    /// The number of the change within the revision. The keys of a range tombstone share one, and
+    /// so do those of any deletion in a divided keyspace.
     pub sub: u32,
 }
 
@@ -111,11 +117,13 @@ impl Position {
 /// Approximate encoded size of a version without its value.
 const VERSION_BYTES: usize = 32;
 
-/// A version of a key, without the key.
+/// A version of a key, without the key. `B` is a plain slice for a reader that keeps no part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Version<B = Bytes> {
+    /// The position of the put that wrote it.
     pub position: Position,
     pub create_revision: Revision,
+    /// The number of puts since the key was created; 1 for its first version.
     pub version: i64,
     pub lease: LeaseId,
     pub value: B,
@@ -178,8 +186,9 @@ impl<B: Input> Version<B> {
 /// The location of a superseded version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct VersionPointer {
+    /// The position of the put that wrote the version, which is its key in either space.
     pub position: Position,
-    /// It is in `Past`, and not in the `Log` with the change that wrote it.
+    /// Whether the version is in `Past`. Otherwise it is in the `Log`, with the put that wrote it.
     pub in_past: bool,
 }
 
@@ -199,6 +208,7 @@ impl VersionPointer {
         Ok(pointer)
     }
 
+    /// Appends the position, with `in_past` as an extra lowest bit of the sub revision.
     fn encode(self, out: &mut Vec<u8>) {
         put_signed(out, self.position.main);
         put_varint(out, (u64::from(self.position.sub) << 1) | u64::from(self.in_past));
@@ -297,7 +307,8 @@ pub(super) struct EncodedPut {
 }
 
 impl LoggedChange {
-    /// The `Log` key of one key's deletion by a range tombstone.
+    /// The `Log` key of a deletion that may share its position with others. The user key makes it
+    /// unique, and the entry's value then has an empty key.
     pub fn expanded_log_key(position: Position, key: &[u8]) -> Bytes {
         [&position.encode(), key].concat().into()
     }
@@ -307,8 +318,9 @@ impl LoggedChange {
         Span { start: from.key(), end: Some(Position { main: end, sub: 0 }.key()) }
     }
 
-    /// Encodes a put, for the `Log` and for `Current`. The two entries share the memory of the key,
-    /// and of the version if both contain it.
+    /// Encodes a put, for the `Log` and for `Current`. `pointer` leads to the previous version, and
+    /// is `None` if the put creates the key. The two entries share the memory of the key, and of
+    /// the version if both contain it.
     pub fn encode_put(
         arena: &mut Arena,
         pointer: Option<VersionPointer>,
@@ -321,8 +333,10 @@ impl LoggedChange {
             Some(_) => KIND_REPLACE,
         };
 
-        // One record has the key of the `Log` entry, followed by its value.
+        // One allocation has the key of the `Log` entry, followed by its value: position, format,
+        // kind, pointer, user key, and then the version unless it is the key's first.
         let has_version = pointer.is_some();
+        // The offset at which the user key ends and the version begins.
         let mut key_end = 0;
         let write_head = |out: &mut Vec<u8>| {
             out.extend_from_slice(&version.position.encode());
@@ -359,6 +373,7 @@ impl LoggedChange {
         put_bytes(out, key);
     }
 
+    /// Decodes an entry that may have been read without the user's value.
     pub fn decode_head((log_key, head): (Bytes, Head)) -> Result<Self, DecodeError> {
         Ok(Self { omitted_bytes: head.omitted_bytes, ..Self::decode((log_key, head.bytes))? })
     }
@@ -411,6 +426,7 @@ impl<B: Input> LoggedChange<B> {
 /// The store's [`Layout`](crate::kv::Layout): the tail of an entry is the user's value, and its name
 /// is the position of the version.
 pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
+    // The encoded version, which ends the entry, and the length of the user key right before it.
     let (encoded, key_bytes) = match space {
         Space::Log => {
             let change = LoggedChange::decode((&key[..], &entry[..])).ok()?;
@@ -430,17 +446,20 @@ pub(super) fn split(space: Space, key: &Bytes, entry: &Bytes) -> Option<Split> {
     })
 }
 
-/// Lease ids sort as signed numbers.
+/// The key of a lease in `Lease`, and the prefix of its keys in `LeaseKey`. Lease ids sort as
+/// signed numbers.
 pub(super) fn lease_key(id: LeaseId) -> Bytes {
     Bytes::copy_from_slice(&sortable(id))
 }
 
+/// The lease and the user key in a key of `LeaseKey`. For a key of `Lease`, the user key is empty.
 pub(super) fn split_lease_key(bytes: Bytes) -> Result<(LeaseId, Bytes), DecodeError> {
     let mut decoder = Decoder::new(bytes);
     let id = u64::from_be_bytes(decoder.array("lease id")?) ^ SIGN_BIT;
     Ok((id as LeaseId, decoder.rest()))
 }
 
+/// The key of the entry in `LeaseKey` that attaches a user key to a lease.
 pub(super) fn attachment_key(id: LeaseId, key: &[u8]) -> Bytes {
     [&sortable(id), key].concat().into()
 }
@@ -454,7 +473,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Older programs read only leases without a checkpoint.
+    /// The remaining time is appended only if there is one, because older programs read only leases
+    /// without a checkpoint.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![FORMAT];
         put_signed(&mut out, self.ttl_seconds);

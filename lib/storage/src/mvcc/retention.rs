@@ -2,10 +2,12 @@
 //!
 //! Clients see a compaction at once. Other members of a divided keyspace may be a little behind, or
 //! in the middle of a long copy, so they can read a span for as long as the sweep has left it
-//! alone. [`Store::hold_sweep`] makes the sweep wait for them.
+//! alone. [`Store::hold_sweep`] makes the sweep wait for them, and for backups and standbys. Such a
+//! request is a *hold*.
 //!
-//! A span that was copied to this store has no history below the base of its copy. If the store's
-//! own history is older than that, the span and its base are recorded in `Meta`.
+//! A span that was copied to this store has no history below the *base* of its copy, the revision
+//! at which that began. If the store's own history is older than that, the span and its base are
+//! recorded in `Meta`. A repair records a base too, where it leaves a hole in the older history.
 
 use bytes::Bytes;
 
@@ -57,9 +59,11 @@ impl<K: Kv> Store<K> {
         Ok(found.map_or(0, |(_, base)| base))
     }
 
-    /// The first revision that the sweep must not visit.
+    /// The first revision that the sweep must not visit. It is the one after the compacted
+    /// revision, unless a hold stops the sweep earlier.
     pub(super) fn sweep_end(&self) -> Revision {
-        // A revision that is swept in part is of no use to anybody.
+        // A hold keeps nothing below this revision. One that is swept in part is of no use to
+        // anybody, and neither is history that a repair has given up.
         let usable = self.state.oldest().max(self.repair.given_up_below);
         let hold = self.sweep_holds.values().min().map(|hold| usable.max(*hold));
         hold.filter(|hold| *hold < self.state.compacted).unwrap_or(self.state.compacted + 1)
@@ -71,6 +75,7 @@ impl<K: Kv> Store<K> {
         bases.retain(|(known, _)| !span.covers(known));
         bases.push((span.clone(), base));
 
+        // A base that the sweep has reached says nothing more, and is dropped.
         let mut out = Vec::new();
         for (span, base) in bases.iter().filter(|(_, base)| *base > self.state.oldest()) {
             put_span(&mut out, span);
@@ -107,6 +112,7 @@ impl<S: Reader> View<S> {
         })
     }
 
+    /// As [`View::oldest_revision`], for all of `spans` together.
     fn oldest_revision_of(&self, spans: &[Span]) -> Result<Revision, StoreError> {
         let oldest = self.state.oldest();
         if oldest == self.state.compacted {
@@ -117,7 +123,8 @@ impl<S: Reader> View<S> {
         Ok(bases.map(|(_, base)| base).fold(oldest, Revision::max))
     }
 
-    /// Runs `read`, which needs the history of `spans` from `from` on. It gets the oldest revision.
+    /// Runs `read`, which needs the history of `spans` from `from` on, and passes it their oldest
+    /// revision. Fails with [`StoreError::Compacted`] if that history is gone.
     pub(super) fn read_retained<T>(
         &self,
         spans: &[Span],
@@ -130,7 +137,8 @@ impl<S: Reader> View<S> {
         if from < oldest {
             return Err(gone);
         }
-        // Without a hold, a range tombstone drops compacted versions ahead of the sweep.
+        // Without a hold, the expansion of a range tombstone drops compacted versions ahead of the
+        // sweep. So a version that is missing there counts as compacted, and not as damage.
         let result = match read(oldest) {
             Err(error) if from < compacted && is_missing(&error) => Err(gone),
             result => result,

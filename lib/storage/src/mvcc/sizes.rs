@@ -1,10 +1,10 @@
 //! The sizes of spans, and the keys that cut them into pieces of equal size.
 //!
-//! A size is what a quota counts (`quota.rs`), so it includes the history. A [`Census`] reads the
-//! head of every version once. From then on, a store that [counts spans](Store::count_spans) adds
-//! each change to the sum of its span. These sums are not stored.
+//! A size is what a quota counts (`quota.rs`), so it includes the history. A [`Census`] reads every
+//! version once, without large values. From then on, a store that [counts
+//! spans](Store::count_spans) adds each change to the sum of its span. These sums are not stored.
 //!
-//! Only the places of cuts come from a sample.
+//! The sizes are exact. Only the places of cuts come from a sample.
 
 use bytes::Bytes;
 
@@ -85,7 +85,8 @@ impl<S: Reader> View<S> {
 
 impl<K: Kv> Store<K> {
     /// Flushes, and begins a census of the spans that begin at `starts`. From its end on,
-    /// [`Store::span_bytes`] follows every change, until a snapshot replaces all keys.
+    /// [`Store::span_bytes`] follows every change, until a snapshot replaces all keys, or damage
+    /// makes the store count its size anew.
     ///
     /// # Errors
     /// A fatal one of the engine.

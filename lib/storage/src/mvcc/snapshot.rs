@@ -1,11 +1,11 @@
 //! Transfers a whole store to another replica, in chunks.
 //!
 //! # Sending
-//! [`View::snapshot_chunk`] divides a view into chunks. They contain all spaces, with the applied
-//! index and the owner's entries, except for the counts of blocks and the size, which the receiver
-//! computes from the keys. The sender only keeps the view. The position in the transfer is a
-//! [`SnapshotCursor`] of a few bytes, which the receiver can send. A lost chunk is simply made
-//! again.
+//! [`View::snapshot_chunk`] divides a view into chunks. They contain all spaces of the engine, with
+//! the applied index and the owner's entries ([`Store::set_meta`]). They lack the counts of keys
+//! and the size that a quota counts, which the receiver computes from the keys. The sender only
+//! keeps the view. The position in the transfer is a [`SnapshotCursor`] of a few bytes, which the
+//! receiver can send. A lost chunk is simply made again.
 //!
 //! # Receiving
 //! An [`Installer`] writes the chunks beside the present content, which continues to serve. It
@@ -22,10 +22,10 @@
 //! Each chunk has a checksum, its number, the state of the sender's store, and a flag on the last
 //! one. The applied index alone does not identify a snapshot: at one index, replicas may have
 //! removed compacted versions up to different positions, and a mixture of their chunks would keep
-//! versions that should be gone. Likewise, they may have expanded different parts of their range
-//! tombstones, which the state of a chunk therefore includes. A chunk of another snapshot, a
-//! repeated one and one out of order are refused without any change, and the cursor says which is
-//! needed. Keys must ascend, so a chunk cannot contain an entry twice.
+//! versions that should be gone. Likewise, they may have carried out different parts of their large
+//! deletions, the range tombstones, which the state of a chunk therefore includes. A chunk of
+//! another snapshot, a repeated one and one out of order are refused without any change, and the
+//! cursor says which is needed. Keys must ascend, so a chunk cannot contain an entry twice.
 //!
 //! # Limits
 //! A chunk has about the requested size, or one entry if that is larger. The view keeps its data on
@@ -105,6 +105,7 @@ impl<S: Reader> View<S> {
         cursor: &SnapshotCursor,
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
+        // A store that may lack entries gives no snapshot.
         self.check_whole()?;
         let mut head = vec![VERSION];
         put_bytes(&mut head, &self.state.encode_with(&self.tombstones));
@@ -123,11 +124,13 @@ impl<S: Reader> View<S> {
         bytes_max: usize,
     ) -> Result<SnapshotChunk, StoreError> {
         let mut head = vec![VERSION_SHARED];
+        // The progress of the sweep and the gaps concern only the sender's own keys.
         put_bytes(&mut head, &State { swept: Position::default(), has_gaps: false, ..self.state }.encode());
         self.chunk(head, shared_parts().into_iter(), cursor, bytes_max)
     }
 
-    /// Appends the entries of `parts` at `cursor` to the head of a chunk.
+    /// Completes a chunk, of which `out` has the format and the state. It appends the chunk's
+    /// number, the flag, the entries of `parts` from `cursor` on, and the checksum.
     fn chunk(
         &self,
         mut out: Vec<u8>,
@@ -146,6 +149,8 @@ impl<S: Reader> View<S> {
             let span = span.intersection(&span_after(space, after.as_ref()));
             for entry in self.snapshot.scan(space, span, Direction::Forward) {
                 let (key, value) = entry?;
+                // The receiver counts the size itself, and the damaged values are the sender's
+                // alone.
                 if space == Space::Meta && (key == SIZE_KEY || key == VALUES_KEY) {
                     continue;
                 }
@@ -223,6 +228,7 @@ impl ChunkSummary {
 
 /// Receives the chunks of a snapshot into a new store.
 pub struct Installer<T> {
+    /// The new content, which the engine keeps beside the present one.
     staged: T,
     /// Identifies the snapshot; `None` before the first chunk.
     source: Option<Source>,
@@ -323,8 +329,9 @@ impl<K: Kv> Store<K> {
     }
 
     /// Replaces the shared state by that of [`View::shared_chunk`]. The keys stay as they were at
-    /// the store's former revision, and so do the owner's entries whose names are local. It does
-    /// not flush, so the owner can record in the same batch that its spans are behind.
+    /// the store's former revision, and so do the owner's entries for whose names `is_local` is
+    /// true. It does not flush, so the owner can record in the same batch that its spans are
+    /// behind.
     ///
     /// # Errors
     /// As [`Store::install`].
@@ -344,8 +351,10 @@ impl<K: Kv> Store<K> {
 
         self.flush()?;
         self.overlay.begin(false);
+        // The old entries are listed from the store's copy in memory, which meets no damage.
         let resident = self.resident_view().snapshot;
         for (space, span) in shared_parts() {
+            // The name of an owner's entry follows one byte of prefix.
             let is_shared = |(key, _): &Entry| space != Space::Meta || !is_local(&key[1..]);
             let old: Vec<Entry> =
                 resident.scan(space, span.clone(), Direction::Forward).collect::<Result<_, _>>()?;
@@ -456,6 +465,7 @@ fn is_sent(space: Space) -> bool {
     space != Space::Count
 }
 
+/// The keys of `space` that follow the entry `after`, which is in that space or an earlier one.
 fn span_after(space: Space, after: Option<&(Space, Bytes)>) -> Span {
     match after {
         Some((at, key)) if *at == space => Span { start: successor(key), end: None },

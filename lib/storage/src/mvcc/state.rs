@@ -1,4 +1,9 @@
 //! The store's own numbers and its range tombstones: one entry in `Meta`, written with every batch.
+//!
+//! A compaction only raises `compacted`. The sweep then removes the old versions from the engine,
+//! in the order of `Log`, the store's history of changes, and `swept` says how far it has come. A
+//! *position* is a revision (`main`) and the number of a change within it (`sub`). A *range
+//! tombstone* is a large deletion whose keys are still being removed (`range_tombstones.rs`).
 
 use bytes::Bytes;
 
@@ -64,18 +69,20 @@ impl State {
         position.main < self.compacted && position < self.swept
     }
 
-    /// The oldest revision of which the sweep has removed no change.
+    /// The oldest revision of which the sweep has removed no change, but at most the compacted one.
     pub fn oldest(&self) -> Revision {
+        // The number of revisions from `swept.main` on that cannot count as whole.
         let swept_in_part = match self.swept.sub {
             0 => 0,
-            // It stands for the first position of the next revision (`compaction.rs`).
+            // The sweep has stopped among changes that share the first position of the next
+            // revision, and has removed some of them (`compaction.rs`).
             u32::MAX => 2,
             _ => 1,
         };
         self.compacted.min(self.swept.main + swept_in_part)
     }
 
-    /// The applied index and the compacted revision of a store never fall.
+    /// Checks that the applied index and the compacted revision have not fallen since `earlier`.
     pub fn assert_follows(&self, earlier: &State) {
         let follows = self.applied_index >= earlier.applied_index && self.compacted >= earlier.compacted;
         assert!(follows, "expected a state that follows {earlier:?}, found {self:?}");
@@ -88,6 +95,7 @@ impl State {
         out.into()
     }
 
+    /// Encodes the state alone, which decodes as one without range tombstones.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![if self.has_gaps { FORMAT_WITH_GAPS } else { FORMAT }];
         put_varint(&mut out, self.applied_index);
@@ -126,17 +134,20 @@ impl State {
     }
 }
 
-/// The revisions that can be read.
+/// The revisions that a read may ask for, and what it needs to count the keys of a range.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window<'c> {
     /// The revision of `Current`.
     pub newest: Revision,
+    /// The oldest revision that can be read.
     pub compacted: Revision,
-    /// Whether the counts of blocks are up to date.
+    /// Whether the stored counts of keys (`key_counts.rs`) are up to date. They are not within an
+    /// operation that has created or deleted a key.
     pub counts_are_current: bool,
-    /// Earlier counts at old revisions.
+    /// The results of earlier counts at old revisions, if the reader keeps them.
     pub count_cache: Option<&'c CountCache>,
-    /// The counts of blocks with lost keys may be wrong.
+    /// The store's gaps. A count fails if its range meets one, because the stored counts may be
+    /// wrong where keys are lost. With `None` this is not checked.
     pub gaps: Option<&'c Gaps>,
 }
 

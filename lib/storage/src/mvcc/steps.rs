@@ -1,8 +1,8 @@
 //! An operation as a flat list of steps, for a keyspace that is divided among several stores.
 //!
-//! The [`Decision`] about an operation says which branches it takes. With it the operation is a
-//! list of reads, puts and deletions, and each store can carry out its part alone (`parts.rs`).
-//! [`Operation::outcome`] puts the results of the parts together again.
+//! The [`Decision`] about an operation says which branches it takes, which is its *path*. With it
+//! the operation is a list of reads, puts and deletions, and each store can carry out its part
+//! alone (`parts.rs`). [`Operation::outcome`] puts the results of the parts together again.
 
 use bytes::Bytes;
 
@@ -79,6 +79,7 @@ impl Decision {
         Decision::by(operation, &holds, &exists).expect("these closures do not fail")
     }
 
+    /// Decides with two questions: whether a comparison `holds`, and whether a key `exists`.
     pub(super) fn by(
         operation: &Operation,
         holds: &dyn Fn(&Compare) -> Result<bool, StoreError>,
@@ -97,6 +98,7 @@ impl Decision {
         Ok(decision)
     }
 
+    /// Appends to the path the choice of `txn`, and those of the transactions in its chosen branch.
     fn choose(
         &mut self,
         txn: &TxnRequest,
@@ -121,6 +123,7 @@ impl Decision {
     }
 }
 
+/// A key's version in the form that comparisons take. They ignore the sub-revision.
 fn version_of(kv: &KeyValue) -> Version {
     let KeyValue { create_revision, version, lease, .. } = *kv;
     let position = Position { main: kv.mod_revision, sub: 0 };
@@ -164,8 +167,9 @@ impl Operation {
         reads
     }
 
-    /// The outcome at `revision`. Each part has one result for each step on the path, and the
-    /// parts come in the order of their keys.
+    /// The outcome at `revision`. Each part comes from one span of keys, and has one result for
+    /// each step on the path. The parts come in the order of their keys. The result of a put or a
+    /// deletion has the previous versions in `kvs`, and the number of deleted keys in `count`.
     pub fn outcome(&self, revision: Revision, path: &[bool], parts: Vec<Vec<RangeResponse>>) -> Outcome {
         let mut parts: Vec<_> = parts.into_iter().map(Vec::into_iter).collect();
         // The result of the next step, joined from all parts.
@@ -205,8 +209,10 @@ impl TxnRequest {
     }
 }
 
+/// The choices that are not used yet. Each transaction takes one: `true` if its comparisons hold.
 type Path<'p> = std::slice::Iter<'p, bool>;
 
+/// Appends the steps of the branch that `path` chooses, or of both branches if it is `None`.
 fn add_steps<'o>(txn: &'o TxnRequest, path: &mut Option<Path<'_>>, steps: &mut Vec<Step<'o>>) {
     let branches: [&[RequestOp]; 2] = match path.as_mut().map(|path| path.next() == Some(&true)) {
         Some(true) => [&txn.success, &[]],
@@ -234,6 +240,7 @@ fn add_compares(txn: &TxnRequest, reads: &mut Vec<RangeRequest>) {
     }
 }
 
+/// Adds a read of `range`, unless there is one. It reads values if any of its users needs them.
 fn add_read(range: &KeyRange, needs_values: bool, reads: &mut Vec<RangeRequest>) {
     match reads.iter_mut().find(|read| read.range == *range) {
         Some(read) => read.keys_only &= !needs_values,
@@ -251,6 +258,7 @@ fn delete_response(result: RangeResponse) -> DeleteResponse {
     DeleteResponse { deleted: result.count, prev_kvs: result.kvs }
 }
 
+/// Builds the answer of a transaction. Each call of `next` gives the result of the next step.
 fn txn_response(
     txn: &TxnRequest,
     revision: Revision,

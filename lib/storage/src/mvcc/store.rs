@@ -17,6 +17,13 @@
 //! - An `Err` of `apply` or `flush` is a failure of the engine. The store must not be used any
 //!   more, because the state on disk is unknown. Open it again after a restart. The exception is
 //!   damage, which can be repaired (`damage.rs`).
+//!
+//! # Terms
+//! The *owner* is the code that drives the store. Changes wait for the flush in the *overlay*
+//! (`overlay.rs`). A deletion of many keys writes only a *range tombstone*, which is later
+//! *expanded* into deletions of single keys. A damaged store may have *gaps*, the spans in which
+//! entries may be missing. Its [`Tolerance`] says whether an operation may go on without damaged
+//! data, and the operation's *concessions* record where it has done so (`concessions.rs`).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -45,38 +52,45 @@ pub struct Store<K> {
     pub(super) overlay: Overlay<K>,
     /// The state after the last operation.
     pub(super) state: State,
+    /// The numbers of keys in runs of neighbouring keys, from which ranges are counted.
     pub(super) counts: KeyCounts,
+    /// What is known about the size that a quota counts (`quota.rs`).
     pub(super) sizing: Sizing,
     /// The state as of the last flush.
     pub(super) flushed: State,
+    /// The range tombstones as of the last flush. The present ones are in the overlay.
     flushed_tombstones: RangeTombstones,
+    /// The gaps as of the last flush. The present ones are in the overlay.
     pub(super) flushed_gaps: Gaps,
+    /// The entries whose values are known to be damaged.
     pub(super) values: DamagedValues,
     /// The condition of the engine's blocks at the last review of the damage.
     pub(super) blocks: Blocks,
     pub(super) repair: Repair,
-    /// The entries that repairs have restored since this number was last taken.
+    /// The number of entries that repairs have restored since it was last taken.
     pub(super) restored: u64,
     /// The keys whose history was broken since this list was last taken (`concessions.rs`).
     pub(super) broken_history: Vec<Span>,
     range_tombstone_keys_min: u64,
-    /// A known bug: a page of a copy may end after the newest revision.
+    /// A planted bug: a page of a copy may end after the newest revision.
     pub(super) imports_later_pages: bool,
     /// Whether a page of a copy may change keys that this store has lost.
     pub(super) imports_lacking_keys: bool,
-    /// Where the next step of the sweep begins in the log of changes, if that is known.
+    /// The key of `Log` at which the next step of the sweep begins. With `None` it begins at the
+    /// position `state.swept`, which several changes may share.
     pub(super) sweep_from: Option<Bytes>,
-    /// The revision at which each holder stops the sweep.
+    /// The revision at which each holder stops the sweep, by the holder's name.
     pub(super) sweep_holds: BTreeMap<&'static str, Revision>,
-    /// The compacted revision before the last compaction. The sweep sees its changes twice.
+    /// The compacted revision before the last compaction. The sweep visits its changes twice, and
+    /// uses this to count each removed version once.
     pub(super) formerly_compacted: Revision,
-    /// Versions and deletions that the sweep has removed since this number was last taken.
+    /// The number of versions and deletions that the sweep has removed since it was last taken.
     pub(super) swept_versions: u64,
-    /// The keys that the last revocation of a lease has deleted.
+    /// The number of keys that the last revocation of a lease has deleted.
     revoked_keys: u64,
     /// The applied index that survives power loss.
     persisted_index: u64,
-    /// Oldest first.
+    /// The calls of [`Store::begin_persist`] that are not known to be done, oldest first.
     persisting: VecDeque<Persisting>,
 }
 
@@ -88,10 +102,10 @@ struct Persisting {
     applied_index: u64,
 }
 
-/// What an operation may change beside the overlay's entries.
+/// The state before an operation, as far as a rollback of the overlay does not restore it.
 pub(super) struct Before {
     applied_index: u64,
-    /// Only for an operation that may add a range tombstone.
+    /// It is saved only for an operation that may add a range tombstone.
     marks: Option<Box<Marks>>,
 }
 
@@ -135,8 +149,8 @@ impl Applied {
 pub const RANGE_TOMBSTONE_KEYS_MIN: u64 = 4_096;
 
 impl<K: Kv> Store<K> {
-    /// Opens the store in the engine, or an empty one. It reads one count for about a thousand
-    /// keys.
+    /// Opens the store in the engine, or an empty one. It does not read all keys, only one stored
+    /// count for about a thousand of them.
     pub fn open(mut engine: K) -> Result<Self, StoreError> {
         engine.set_layout(split);
         let (state, tombstones) = load_state(&engine)?;
@@ -270,8 +284,10 @@ impl<K: Kv> Store<K> {
             Operation::Delete(request) if !request.range.is_single() => Some(request.range.span()),
             _ => None,
         };
-        // All others have read everything before they change anything. A put that is refused keeps
-        // what it has expanded, which is only right if it has read the value.
+        // Only an operation that may fail after its first change needs an undo log. The others read
+        // everything before they change anything. The exception is a put that expands its key from
+        // a range tombstone, and is then refused. That expansion may stay only if it has read the
+        // value, which a tolerance above `Strict` does not ensure.
         let is_compound = matches!(operation, Operation::Txn(_) | Operation::LeaseRevoke { .. });
         self.overlay.begin(range.is_some() || is_compound || self.overlay.tolerance > Tolerance::Strict);
 
@@ -285,8 +301,9 @@ impl<K: Kv> Store<K> {
         Before { applied_index, marks }
     }
 
-    /// Takes back the operation that has failed with this error. The error is `Ok` if the operation
-    /// counts as applied and refused.
+    /// Takes back the operation that has failed with this fatal error. Returns the error as `Ok` if
+    /// the operation counts as applied and refused. With `Err` the applied index is restored too,
+    /// so that the operation can be applied again after a repair.
     pub(super) fn take_back(&mut self, before: Before, error: StoreError) -> Result<StoreError, StoreError> {
         self.overlay.rollback();
         if let Some(marks) = before.marks {
@@ -298,7 +315,8 @@ impl<K: Kv> Store<K> {
             return Ok(error);
         }
         self.state.applied_index = before.applied_index;
-        // No key is given up while an original that has it can be read.
+        // The preserved stores may have become readable. They are tried again, so that no key is
+        // given up while one of them can supply it.
         self.repair.reread_originals();
         Err(error)
     }
@@ -366,6 +384,7 @@ impl<K: Kv> Store<K> {
         self.state.assert_follows(&self.flushed);
         self.put_damage();
         let has_changed = self.state != self.flushed || self.overlay.tombstones != self.flushed_tombstones;
+        // The stored size has a checksum of the state, so a new state needs a new entry for it.
         if has_changed || self.has_size_changed() {
             let state = self.state.encode_with(&self.overlay.tombstones);
             self.put_size(&state);
@@ -374,7 +393,8 @@ impl<K: Kv> Store<K> {
             }
         }
 
-        // The sum lacks the entries that were restored, whatever has closed the last gap.
+        // The size that a quota counts lacks the entries that were restored. So it is counted anew
+        // when the last gap is closed, whatever has closed it.
         let is_whole_again = self.overlay.gaps.is_empty() && !self.flushed_gaps.is_empty();
         if is_whole_again {
             self.discard_stored_size();
@@ -412,7 +432,8 @@ impl<K: Kv> Store<K> {
         Ok(sequence)
     }
 
-    /// The engine's sequence number up to which everything survives power loss.
+    /// The engine's sequence number up to which everything survives power loss. This call also
+    /// advances [`Store::persisted_index`].
     pub fn persisted(&mut self) -> Result<u64, StoreError> {
         let reached = self.overlay.engine.persisted()?;
         while let Some(done) = self.persisting.pop_front_if(|oldest| oldest.sequence <= reached) {
@@ -421,7 +442,8 @@ impl<K: Kv> Store<K> {
         Ok(reached)
     }
 
-    /// The owner drops its log up to this index, so it must neither fall nor pass the last flush.
+    /// Raises the durable index. The owner drops its log up to there, so it must neither fall nor
+    /// pass the last flush.
     fn advance_persisted(&mut self, index: u64) {
         let persisted = self.persisted_index;
         let flushed = self.flushed.applied_index;
@@ -449,8 +471,9 @@ impl<K: Kv> Store<K> {
         self.range_tombstone_keys_min = keys;
     }
 
-    /// Empties the caches that spare changes and sweeps the reads of versions, and sets their limit
-    /// in bytes. That is 14 MiB at first. The caches grow only when keys are rewritten.
+    /// Empties the caches with which changes and sweeps avoid reading versions from the engine, and
+    /// sets their limit in bytes. The limit is 14 MiB at first. The caches grow only when keys are
+    /// rewritten.
     pub fn set_version_cache_bytes(&mut self, bytes: usize) {
         let (cache, superseded) = caches(bytes);
         self.overlay.cache = cache;
@@ -497,8 +520,8 @@ impl<K: Kv> Store<K> {
         self.load_size()
     }
 
-    /// Makes the last check that can fail an operation with damage, and then counts its keys. No
-    /// rollback takes the counts back.
+    /// Makes the last check that can fail an operation with damage, and then updates the counts of
+    /// keys. They come last, because no rollback takes them back.
     pub(super) fn end_execution(&mut self, created_or_deleted: &[CountChange]) -> Result<(), StoreError> {
         self.check_unread_are_known()?;
         self.counts.update(&mut self.overlay, created_or_deleted)
@@ -507,6 +530,8 @@ impl<K: Kv> Store<K> {
     fn execute(&mut self, operation: &Operation, events: Events) -> Result<Applied, StoreError> {
         let before = self.state;
         let unchanged = |outcome| Applied::without_change(Ok(outcome), before.revision);
+        // A damaged store may be told that the operation changed no key when it was first applied,
+        // before a crash. It must then change none (`first_outcome.rs`).
         let keeps_keys = self.overlay.must_change_nothing();
         if keeps_keys && matches!(operation, Operation::Put(_) | Operation::Delete(_) | Operation::Txn(_)) {
             return Ok(Applied::without_change(Err(skipped()), before.revision));
@@ -559,7 +584,8 @@ impl<K: Kv> Store<K> {
 
     /// Deletes the keys of a span at the next revision, and returns their number.
     pub(super) fn add_range_tombstone(&mut self, span: Span) -> Result<i64, StoreError> {
-        // Every piece of a snapshot has all tombstones, and must fit a message.
+        // The bounds are kept short, because every chunk of a snapshot has all tombstones, and must
+        // fit into a message.
         let span = span.shortened(super::KEY_BYTES_MAX);
         while self.overlay.tombstones.len() >= RANGE_TOMBSTONES_MAX {
             self.expand_oldest(usize::MAX, usize::MAX)?;
@@ -567,7 +593,8 @@ impl<K: Kv> Store<K> {
 
         let deleted = self.counts.clear(&mut self.overlay, &span)? as i64;
         let position = Position { main: self.state.revision + 1, sub: 0 };
-        // Other members have the events of the lost keys, which the expansion needs.
+        // Only the last copy gives up the keys that are missing in the span. Any other store keeps
+        // its gap and fetches them from a peer, because the expansion needs them for its events.
         if self.overlay.tolerance >= Tolerance::LastCopy {
             self.overlay.note_deleted(|| span.clone());
             self.overlay.note_passed(|| span.clone());
@@ -604,6 +631,7 @@ impl<K: Kv> Store<K> {
         Ok(())
     }
 
+    /// Compacts at `revision`, which the caller has checked, and prepares the sweep.
     pub(super) fn raise_compacted(&mut self, revision: Revision) {
         let compacted = self.state.compacted;
         assert!(revision >= compacted, "expected to compact at {compacted} or later, found {revision}");

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use super::{Revision, record::Position};
 
-/// The sizes of one allocation, so that growth causes no pause.
+/// The most sizes in a chunk. The queue grows by small chunks, so that growth causes no pause.
 const CHUNK_SIZES: usize = 4_096;
 
 /// The size of the version that a put has superseded.
@@ -17,8 +17,9 @@ const CHUNK_SIZES: usize = 4_096;
 struct Size {
     /// The revision of the put, counted from the base of its chunk.
     above: u16,
-    /// The sub-revision of the put.
+    /// The sub-revision of the put: its number among the changes of its revision.
     sub: u16,
+    /// The bytes that a quota counts for the superseded version.
     bytes: u32,
 }
 
@@ -30,6 +31,7 @@ struct Chunk {
     sizes: VecDeque<Size>,
 }
 
+/// A bounded queue of sizes, in the order of the puts.
 #[derive(Clone, Debug)]
 pub(super) struct SupersededSizes {
     chunks: VecDeque<Chunk>,
@@ -48,7 +50,8 @@ impl SupersededSizes {
         Self { chunks: VecDeque::new(), chunks_max: capacity / (CHUNK_SIZES * size_of::<Size>()) }
     }
 
-    /// Adds the size for a put after all earlier ones, if there is room.
+    /// Adds the size for a put that follows all earlier ones. The size is dropped if the queue is
+    /// full, or if a number does not fit its field.
     pub fn push(&mut self, put: Position, bytes: i64) {
         let Ok(sub) = put.sub.try_into() else { return };
         let Ok(bytes) = bytes.try_into() else { return };
@@ -63,7 +66,8 @@ impl SupersededSizes {
         }
     }
 
-    /// Removes the sizes up to that for a change, and returns that one.
+    /// Returns the size that was noted for `change`, if any. That size and all earlier ones are
+    /// removed, because the sweep has passed them.
     pub fn take(&mut self, change: Position) -> Option<i64> {
         loop {
             let first = self.chunks.front_mut()?;

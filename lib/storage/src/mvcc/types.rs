@@ -31,8 +31,8 @@ pub struct KeyValue {
 }
 
 impl KeyValue {
-    /// The bytes that it takes beside its key and value, with 64-bit pointers. Sizes of pages use
-    /// this on every target, so that a simulated run is the same in a browser.
+    /// The bytes of memory that it takes beside its key and value, with 64-bit pointers. Sizes of
+    /// pages use this on every target, so that a simulated run is the same in a browser.
     pub const OWN_BYTES: usize = 96;
 }
 
@@ -117,7 +117,7 @@ pub struct RangeResponse {
 pub struct PutRequest {
     /// The key, which is never empty.
     pub key: Bytes,
-    /// It is not used with `ignore_value`.
+    /// The new value. It is not used with `ignore_value`.
     pub value: Bytes,
     /// The lease to attach to; 0 detaches.
     pub lease: LeaseId,
@@ -196,7 +196,8 @@ pub struct Compare {
 /// Evaluates conditions, then runs one of two branches, all in one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TxnRequest {
-    /// They are evaluated before any operation runs. Without any, the transaction succeeds.
+    /// The conditions, which are evaluated before any operation runs. Without any, the transaction
+    /// succeeds.
     pub compare: Vec<Compare>,
     /// Runs if all conditions hold.
     pub success: Vec<RequestOp>,
@@ -379,7 +380,8 @@ impl StoreError {
     }
 }
 
-/// The beginning of the text of damage. The released type cannot take another variant.
+/// The words with which the text of [`StoreError::Engine`] begins if it reports damage. Damage has
+/// no variant of its own, because the released type cannot take another one.
 const DAMAGE: &str = "bad data on disk: ";
 
 impl StoreError {

@@ -7,12 +7,13 @@
 //! disk. Reading them there took half of the time of applying a put.
 //!
 //! # How it works
-//! Each flush puts here what it writes to `Current`. The cache is set-associative: a hash of the
-//! key chooses a row of [`ROW_SLOTS`] slots, and in a full row the slots are replaced in turn. The
-//! rows are split one at a time as they fill, so growth causes no pause (Litwin, "Linear hashing",
-//! VLDB 1980). Values are needed less often than the rest of a version: for watches, for requests
-//! for the previous version, and when a version moves to `Past`. So they are evicted first, row by
-//! row, until they have a quarter of the capacity.
+//! Each flush of the store puts here what it writes to `Current`, the engine's space of newest
+//! versions. The cache is set-associative: a hash of the key chooses a row of [`ROW_SLOTS`] slots,
+//! and in a full row the slots are replaced in turn. The rows are split one at a time as they fill,
+//! so growth causes no pause (Litwin, "Linear hashing", VLDB 1980). Values are needed less often
+//! than the rest of a version: for watches, for requests for the previous version, and when a
+//! superseded version is copied to the space `Past`. So they are evicted first, row by row, until
+//! they have a quarter of the capacity.
 //!
 //! Many keys never get a second version. So only a nearly empty cache takes first versions, and its
 //! size follows the keys that are rewritten.
@@ -30,9 +31,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::record::Version;
 use crate::kv::Head;
 
-/// The slots that a key can be in.
+/// The number of slots in a row, all of which may hold any key of that row.
 const ROW_SLOTS: usize = 8;
-/// The rows of one allocation.
+/// The number of rows in one allocation.
 const CHUNK_ROWS: usize = 256;
 /// The capacity in bytes, unless the owner sets another.
 pub(super) const CAPACITY: usize = 14 << 20;
@@ -49,6 +50,7 @@ type Row = [Option<Slot>; ROW_SLOTS];
 pub(super) struct VersionCache {
     /// The most bytes of rows, keys and versions.
     capacity: usize,
+    /// The rows, in allocations of up to [`CHUNK_ROWS`], so that growth never moves all of them.
     chunks: Vec<Vec<Row>>,
     /// The number of rows in all chunks, at least 1.
     rows: usize,
@@ -58,12 +60,14 @@ pub(super) struct VersionCache {
     bytes: usize,
     /// How many of the bytes belong to values.
     values: usize,
-    /// The slot that a full row replaces next, and the row that is evicted from next.
+    /// One counter for two rotations: it chooses the slot that a full row replaces, and the row
+    /// that is evicted from.
     next: usize,
 }
 
 #[derive(Clone, Debug)]
 struct Slot {
+    /// The hash of the key.
     hash: u64,
     /// The key, followed by its newest version as it is in `Current`, with or without the value.
     data: Box<[u8]>,
@@ -75,7 +79,8 @@ struct Slot {
 }
 
 impl Slot {
-    /// `None` if this version is not to be cached.
+    /// The slot for an encoded version; `None` if that is not to be cached. `takes_first` says
+    /// whether a key's first version is cached.
     fn of(hash: u64, key: &[u8], version: &Bytes, takes_first: bool) -> Option<Self> {
         if key.len() > KEY_BYTES_MAX {
             return None;
@@ -145,12 +150,14 @@ impl VersionCache {
             return;
         };
 
+        // The table grows by one row whenever half of its slots are used.
         if self.used * 2 >= self.rows * ROW_SLOTS {
             self.split_row();
         }
         self.insert(slot);
 
         while self.used > 0 && self.size() > self.capacity {
+            // Only values are dropped while they take more than a quarter, and then whole slots.
             let keeps_keys = self.values > self.capacity / 4;
             self.evict_row(|slot| if keeps_keys { Some(slot.without_value()) } else { None });
         }
@@ -161,6 +168,7 @@ impl VersionCache {
         *self = Self::new(self.capacity);
     }
 
+    /// The bytes that count against the capacity.
     fn size(&self) -> usize {
         self.bytes + self.rows * size_of::<Row>()
     }
@@ -180,7 +188,8 @@ impl VersionCache {
         &mut self.chunks[row / CHUNK_ROWS][row % CHUNK_ROWS]
     }
 
-    /// Reuses the key's slot if the new version has the same size. Returns whether it has.
+    /// Overwrites the key's slot in place, if it has a whole version of the same size as the new
+    /// one. Returns whether it has done so.
     fn overwrite(&mut self, hash: u64, key: &[u8], version: &Bytes) -> bool {
         let row = self.row_of(hash);
         let mut slots = self.row_mut(row).iter_mut().flatten();
@@ -208,6 +217,7 @@ impl VersionCache {
         let slots = self.row(row);
         let is_own =
             |slot: &Option<Slot>| slot.as_ref().is_some_and(|slot| slot.matches(new.hash, new.key()));
+        // It takes the key's own slot, or else a free one, or else the next one in turn.
         let at = slots.iter().position(is_own).or_else(|| slots.iter().position(Option::is_none));
         let at = at.unwrap_or_else(|| {
             self.next = self.next.wrapping_add(1);
@@ -216,7 +226,7 @@ impl VersionCache {
         self.set(row, at, Some(new));
     }
 
-    /// Applies `evict` to every slot of the next row.
+    /// Replaces each used slot of the next row by the result of `evict`, where `None` empties it.
     fn evict_row(&mut self, evict: impl Fn(Slot) -> Option<Slot>) {
         self.next = self.next.wrapping_add(1) % self.rows;
         let row = self.next;
@@ -246,6 +256,7 @@ impl VersionCache {
     /// Adds a row, which takes about half of the keys of an older one.
     fn split_row(&mut self) {
         let new = self.rows;
+        // The older row has the new one's number without its highest bit.
         let old = self.rows - (1 << self.rows.ilog2());
         self.chunks.resize_with(new / CHUNK_ROWS + 1, Vec::new);
         self.chunks[new / CHUNK_ROWS].push(Row::default());

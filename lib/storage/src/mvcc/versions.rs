@@ -6,12 +6,12 @@
 //! entries with all others again and again.
 //!
 //! # How it works
-//! The log of changes is ordered by revision, so new entries are at its end and need no merging. It
-//! contains the versions too. Each change has a pointer to the key's previous version
-//! ([`VersionPointer`]), so all versions can be reached from the newest one. For a key that is
-//! written all day that list would be long. So every sixteenth version, and every deletion, has a
-//! milestone: a copy of its pointer, in key order. A read of the past starts at the first milestone
-//! after the requested revision.
+//! The engine's space `Current` has the newest version of each key. The log of changes, `Log`, is
+//! ordered by revision, so new entries are at its end and need no merging. It contains the versions
+//! too. Each change has a pointer to the key's previous version ([`VersionPointer`]), so all
+//! versions can be reached from the newest one. For a key that is written all day that list would
+//! be long. So every sixteenth version, and every deletion, has a milestone: a copy of its pointer,
+//! in key order. A read of the past starts at the first milestone after the requested revision.
 //!
 //! A key's first version is in `Current` only, because many keys never have another. When it is
 //! superseded, it moves to `Past`. So does a version whose change was swept after a compaction.
@@ -20,6 +20,10 @@
 //! A put writes the newest version and the change, which share their memory. A read of the past
 //! looks at the newest version, and if that is too new, at the milestones and at up to sixteen
 //! changes. History as events is read in the order in which it is stored.
+//!
+//! # Range tombstones
+//! A large deletion leaves its keys in `Current` for a while (`range_tombstones.rs`). A
+//! [`LiveReader`] hides them. Reads of the past still need them, and so use its `inner` reader.
 
 use std::iter::Peekable;
 
@@ -52,8 +56,8 @@ pub(super) fn newest_without_value<R: Reader>(reader: &R, key: &[u8]) -> Result<
     reader.get_beginning(Space::Current, key)?.map(decode_current).transpose()
 }
 
-/// Keeps a key's newest version, encoded as `value`, for reads of the past. Returns the pointer for
-/// the change that supersedes it.
+/// Keeps a key's newest version, encoded as `value`, for reads of the past: it is copied to `Past`,
+/// unless `Log` has it. Returns the pointer for the change that supersedes it.
 pub(super) fn supersede<K>(
     overlay: &mut Overlay<K>,
     state: &State,
@@ -61,6 +65,7 @@ pub(super) fn supersede<K>(
     value: Bytes,
 ) -> VersionPointer {
     let pointer = state.pointer_to(version);
+    // A version whose value was damaged and left unread stays missing, until a repair fetches it.
     if pointer.in_past && !overlay.concessions.unread.contains(&pointer.position) {
         let key = overlay.key_of(pointer.position);
         overlay.put(Space::Past, key, value);
@@ -68,7 +73,8 @@ pub(super) fn supersede<K>(
     pointer
 }
 
-/// Deletes one key for a range tombstone. `value` is the key's entry in `Current`.
+/// Deletes one key for the range tombstone at the position `deletion`. `value` is the key's entry
+/// in `Current`.
 pub(super) fn expand_key<K>(
     overlay: &mut Overlay<K>,
     state: &State,
@@ -87,6 +93,7 @@ pub(super) fn expand_key<K>(
     let pointer =
         if is_compacted { state.pointer_to(&version) } else { supersede(overlay, state, &version, value) };
 
+    // Such a version was only in `Current`, so it is gone and the quota no longer counts it.
     if is_compacted && pointer.in_past {
         overlay.account(key, -version_bytes(key, &version));
     }
@@ -117,7 +124,9 @@ pub(super) fn written_version<R: Reader>(reader: &R, change: &LoggedChange) -> R
     let position = change.position;
     match &change.version {
         Some(value) if change.omitted_bytes == 0 => decode_current(value.clone()),
+        // The change was read without the user's value, so its entry is read again.
         Some(_) => superseded_version(reader, VersionPointer { position, in_past: false }),
+        // A key's first version is not in `Log`. It is in `Current`, or has moved to `Past`.
         None => match newest_version(reader, &change.key) {
             Ok(Some(version)) if version.position == position => Ok(version),
             // Damage to a later version is no reason to fail.
@@ -305,6 +314,7 @@ fn read_change<R: Reader>(reader: &R, position: Position) -> Result<LoggedChange
     LoggedChange::decode((log_key, value)).map_err(damaged(Space::Log))
 }
 
+/// The error for a pointer that leads to nothing. [`is_missing`] knows it by its last words.
 fn missing(what: &str, Position { main, sub }: Position) -> StoreError {
     StoreError::Engine(format!("the {what} at revision {main}, sub revision {sub}{IS_MISSING}"))
 }
@@ -316,6 +326,7 @@ pub(super) fn is_missing(error: &StoreError) -> bool {
 
 /// Turns the error for a pointer that leads to nothing into damage, if a gap explains it.
 pub(super) fn as_damage(error: StoreError, gaps: &Gaps) -> StoreError {
+    // Any gap may explain it. The error names that of `Past`, if there is one.
     match gaps.of(Space::Past).chain(gaps.iter()).next() {
         Some(gap) if is_missing(&error) => gap.error().into(),
         _ => error,
@@ -330,9 +341,12 @@ fn decode_milestone(value: Bytes) -> Result<VersionPointer, StoreError> {
     VersionPointer::decode_milestone(value).map_err(damaged(Space::Milestone))
 }
 
+/// A decoded entry of the space `Milestone`.
 struct Milestone {
     key: Bytes,
+    /// The position of the change that has left the milestone.
     position: Position,
+    /// The key's version before that change.
     previous: VersionPointer,
 }
 

@@ -1,4 +1,8 @@
 //! A snapshot of the store, readable on any thread.
+//!
+//! This file has the basic reads. Other modules add methods for history, hashes, copies and
+//! snapshots. The *owner's entries* are named values that the user of the store keeps in it, apart
+//! from the clients' keys.
 
 use std::sync::Arc;
 
@@ -16,12 +20,15 @@ use super::{
 };
 use crate::kv::{CountCache, Direction, Reader, Space, Span};
 
-/// The store as it was after a flush. Cloning is cheap. A view never changes, and keeps its data in
-/// memory and on disk.
+/// The store as it was after a [`Store::flush`](super::Store::flush). Cloning is cheap. A view
+/// never changes, and keeps its data in memory and on disk.
 #[derive(Clone, Debug)]
 pub struct View<S> {
+    /// The engine's snapshot. Reads fail where damage may have removed entries.
     pub(super) snapshot: Guarded<S>,
     pub(super) state: State,
+    /// The large deletions whose keys are still in the snapshot, and must be hidden
+    /// ([`View::live`]).
     pub(super) tombstones: RangeTombstones,
     count_cache: Option<Arc<CountCache>>,
 }
@@ -68,6 +75,7 @@ impl<S: Reader> View<S> {
 
     /// Reads a range.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
+        // A version that is missing is damage, and not a bug, if the store has a gap.
         range(&self.live(), self.window(), request).map_err(|error| as_damage(error, &self.snapshot.gaps))
     }
 
@@ -100,8 +108,8 @@ impl<S: Reader> View<S> {
         Ok(self.scan_leases()?.into_iter().map(|(id, lease)| (id, lease.ttl_seconds)).collect())
     }
 
-    /// The leases with a checkpoint since their last renewal, by ascending id, with the seconds
-    /// that remained then.
+    /// The leases with a [checkpoint](super::Store::checkpoint_lease) since their last renewal, by
+    /// ascending id, with the seconds that remained then.
     pub fn lease_checkpoints(&self) -> Result<Vec<(LeaseId, i64)>, StoreError> {
         let leases = self.scan_leases()?.into_iter();
         Ok(leases.filter_map(|(id, lease)| Some((id, lease.remaining_seconds?))).collect())
@@ -127,6 +135,7 @@ impl<S: Reader> View<S> {
         let mut entries = Vec::new();
         for entry in self.snapshot.scan(Space::Meta, Span::prefix(meta_key(prefix)), Direction::Forward) {
             let (key, value) = entry?;
+            // The name follows the one byte that `meta_key` puts before it.
             entries.push((key.slice(1..), value));
         }
         Ok(entries)
@@ -137,6 +146,7 @@ impl<S: Reader> View<S> {
         LiveReader { inner: &self.snapshot, tombstones: &self.tombstones }
     }
 
+    /// The revisions that a read of this view may ask for.
     pub(super) fn window(&self) -> Window<'_> {
         Window {
             count_cache: self.count_cache.as_deref(),
