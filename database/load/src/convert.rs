@@ -1,4 +1,4 @@
-//! Converts between the checker's model and the API's messages.
+//! Converts between the API's messages and the *model*: the requests and answers of `synod-check`.
 //!
 //! The same request is recorded and sent, so a history always matches what the server received.
 
@@ -18,7 +18,7 @@ use wire::compare::{CompareResult, CompareTarget, TargetUnion};
 use wire::request_op::Request as RequestUnion;
 use wire::response_op::Response as ResponseUnion;
 
-/// The message of a request.
+/// A request as a message of the API.
 #[derive(Clone, Debug)]
 #[allow(missing_docs, reason = "each variant is named after its message")]
 pub enum Call {
@@ -107,6 +107,10 @@ pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, String> 
     M::decode(message).map_err(|error| format!("cannot decode the response: {error}"))
 }
 
+/// Converts a request to the form that it has within a transaction.
+///
+/// # Panics
+/// If it revokes a lease, which has no such form.
 fn operation(request: &Request) -> RequestUnion {
     let operations = |requests: &[Request]| {
         requests.iter().map(|request| wire::RequestOp { request: Some(operation(request)) }).collect()
@@ -157,7 +161,7 @@ fn compare(compare: &Compare) -> wire::Compare {
 
 /// The API's `key` and `range_end` for a span.
 pub fn ends(span: &Span) -> (Bytes, Bytes) {
-    // No key is empty, so a zero byte is the smallest.
+    // No key is empty, so a zero byte is the smallest key. As `range_end` it means "no end".
     let zero = Bytes::from_static(&[0]);
     let from = if span.from.is_empty() { zero.clone() } else { Bytes::copy_from_slice(&span.from) };
     match &span.end {
@@ -173,6 +177,7 @@ pub fn range(span: &Span) -> wire::RangeRequest {
     wire::RangeRequest { key, range_end, ..Default::default() }
 }
 
+/// Splits a response into its header and the model's reply.
 fn reply(response: ResponseUnion) -> Result<(Option<wire::ResponseHeader>, Reply), String> {
     Ok(match response {
         ResponseUnion::ResponseRange(wire::RangeResponse { header, kvs, count, .. }) => {

@@ -42,9 +42,11 @@ pub struct Generator {
     pub keys: Keys,
     /// The size of its values. A value is longer if it would not be unique otherwise.
     pub value_bytes: usize,
+    /// The client's number, with which each of its values begins.
     client: u64,
+    /// The number of values that it has made so far.
     written: u64,
-    /// The last known revision of each key.
+    /// For each key, the revision of its last change that this client knows of.
     seen: HashMap<Blob, u64>,
 }
 
@@ -65,7 +67,8 @@ impl Generator {
         Request::put(key, self.new_value())
     }
 
-    /// A put that succeeds only if the key still has the revision that this client saw last.
+    /// A put that succeeds only if the key still has the revision that this client saw last. If it
+    /// has seen none, the key must not exist.
     pub fn swap(&self, key: &str, value: impl AsRef<[u8]>) -> Request {
         Request::put_if_unchanged(key, self.seen.get(key.as_bytes()).copied().unwrap_or(0), value)
     }
@@ -74,6 +77,7 @@ impl Generator {
     pub fn request(&mut self, number: u64, reads_percent: u64) -> Request {
         let key = self.keys.key(number);
         let per_range = self.keys.per_range;
+        // The keys form groups of `per_range`, and a range is the group of this key.
         let span = self.keys.span(number - number % per_range, per_range);
         if self.rng.percent(reads_percent) {
             return match self.rng.below(100) {
@@ -137,6 +141,7 @@ impl Generator {
                 self.seen.insert(key.clone(), revision);
             }
             (Request::Range { span, count_only: false, .. }, Reply::Range { pairs, .. }) => {
+                // If the key does not exist any more, no pair below replaces its old revision.
                 self.seen.remove(&span.from);
                 self.seen.extend(pairs.iter().map(|pair| (pair.key.clone(), pair.mod_revision)));
             }

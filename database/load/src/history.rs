@@ -26,13 +26,17 @@ pub struct History {
     events: Vec<Event>,
 }
 
+/// The invocation or the completion of an operation.
 #[derive(Clone, Debug)]
 struct Event {
+    /// The time since the history began.
     at: Duration,
     client: u64,
     kind: Kind,
+    /// The name of the operation. A completion has an empty name and no key.
     function: &'static str,
     key: Option<Datum>,
+    /// The argument of an invocation, or the result of a completion.
     value: Datum,
 }
 
@@ -43,6 +47,7 @@ impl History {
         Self { began: Instant::now(), initial_revision, events: Vec::new() }
     }
 
+    /// Records that a client sends a request.
     pub(crate) fn invoke(&mut self, client: u64, request: &Request) {
         let (function, key, value) = match request {
             Request::Put { key, value, .. } if self.initial_revision.is_none() => {
@@ -60,7 +65,8 @@ impl History {
         self.events.push(Event { at: self.now(), client, kind: Kind::Invoke, function, key, value });
     }
 
-    /// Records an answer. A write without one may or may not have been executed.
+    /// Records the answer, or `None` if the request has failed. A write without an answer may or
+    /// may not have been executed, which is what `Kind::Info` says.
     pub(crate) fn complete(&mut self, client: u64, request: &Request, answer: Option<&Answer>) {
         let (kind, value) = match answer {
             None if request.may_change() => (Kind::Info, Datum::Nil),
@@ -74,13 +80,14 @@ impl History {
         self.events.push(Event { at: self.now(), client, kind, function: "", key: None, value });
     }
 
-    /// The events of one client have increasing times, however coarse the clock is.
+    /// The time for the next event. It is later than the last event's, however coarse the clock is.
     fn now(&self) -> Duration {
         let earliest = self.events.last().map_or(Duration::ZERO, |last| last.at + Duration::from_nanos(1));
         self.began.elapsed().max(earliest)
     }
 
-    /// Merges clones of this history and writes them. Returns the number of operations.
+    /// Merges the events of `clones` and writes them, with the header of this history. Its own
+    /// events are not written. Returns the number of operations.
     pub fn write(&self, clones: Vec<History>, out: &mut dyn Write) -> io::Result<usize> {
         let mut events: Vec<Event> = clones.into_iter().flat_map(|history| history.events).collect();
         // At equal times invocations come first, so that the operations are concurrent.
@@ -108,7 +115,8 @@ impl History {
     }
 }
 
-/// All keys have the same prefix, so the number after it identifies a key.
+/// The number after the last slash of a key. All keys have the same prefix, so it identifies the
+/// key.
 fn key_number(key: &[u8]) -> Option<i64> {
     let key = str::from_utf8(key).ok()?;
     let digits = key.rsplit('/').next()?;

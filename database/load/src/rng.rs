@@ -13,7 +13,8 @@ const NAME_SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 pub struct Rng(Xoshiro256PlusPlus);
 
 impl Rng {
-    /// The random choices of one stream of a seed. Different streams are independent.
+    /// The stream of random choices that a seed has under the number `name`. Streams with different
+    /// names are independent.
     pub fn new(seed: u64, name: u64) -> Self {
         Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ name.wrapping_mul(NAME_SPREAD)))
     }
@@ -38,7 +39,7 @@ impl Rng {
         self.below(100) < chance
     }
 
-    /// A duration in a range of milliseconds.
+    /// A duration of at least `from` and less than `to` milliseconds.
     pub fn milliseconds(&mut self, from: u64, to: u64) -> Duration {
         Duration::from_millis(from + self.below(to - from))
     }

@@ -13,9 +13,10 @@ const CYCLE_BYTES: usize = 4 << 20;
 /// An endless supply of values of one size. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Values {
-    /// Each value is a part of it, so that none is copied.
+    /// Each value is a slice of these bytes, so that none is copied.
     pool: Bytes,
     value_bytes: usize,
+    /// The bytes of all values so far. It decides where in the pool the next value begins.
     given_bytes: Arc<AtomicUsize>,
 }
 
@@ -34,6 +35,7 @@ impl Values {
 
     /// The next value, which shares its memory with the supply.
     pub fn take(&self) -> Bytes {
+        // The number of places at which a whole value can begin.
         let starts = self.pool.len() - self.value_bytes + 1;
         let start = self.given_bytes.fetch_add(self.value_bytes, Ordering::Relaxed) % starts;
         self.pool.slice(start..start + self.value_bytes)

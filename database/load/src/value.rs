@@ -18,7 +18,8 @@ const FNV_PRIME: u64 = 0x100_0000_01b3;
 /// How much of a corrupted value is shown.
 const SHOWN_BYTES_MAX: usize = 48;
 
-/// The model's text for a value of `bytes` bytes.
+/// The model's text for a value of `bytes` bytes. If the value has no room for its size and some
+/// padding, the text is filled up with dots instead, and is sent as it is.
 pub fn sized(text: &str, bytes: usize) -> String {
     let sized = format!("{text}{MARK}{bytes}");
     if sized.len() < bytes { sized } else { format!("{text:.<bytes$}") }
@@ -50,7 +51,7 @@ pub fn from_wire(value: &Bytes) -> Blob {
     format!("{} other bytes that begin with {begin:?}", value.len()).as_bytes().into()
 }
 
-/// The size in a text, if the text itself is shorter.
+/// The size at the end of a text, if there is one and it exceeds the text's own length.
 fn size(text: &[u8]) -> Option<usize> {
     let (_, size) = std::str::from_utf8(text).ok()?.rsplit_once(MARK)?;
     size.parse().ok().filter(|&bytes| bytes > text.len())

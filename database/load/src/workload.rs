@@ -77,7 +77,7 @@ pub struct Client {
     values: Values,
     /// The position in a sequential order of keys. It advances by the number of clients.
     turn: u64,
-    /// The request in flight, if its answer matters.
+    /// The request in flight, if its answer is recorded or the generator learns from it.
     pending: Option<Request>,
     /// Whether the request in flight grants a lease.
     is_granting: bool,
@@ -106,6 +106,7 @@ impl Client {
 
     /// The next request. [`Client::complete`] takes its response.
     pub fn next_call(&mut self) -> Call {
+        // The number of a key, whereas `self.number` is that of the client.
         let number = self.choose();
         let Load { workload, ref keys, reads_percent, clients, ref history, .. } = self.load;
         let generator = &mut self.generator;
@@ -171,6 +172,7 @@ impl Client {
         parsed.map(drop)
     }
 
+    /// Grants a lease, or revokes the one that the last call has granted.
     fn lease(&mut self) -> Call {
         self.is_granting = self.lease.is_none();
         match self.lease.take() {
@@ -181,6 +183,7 @@ impl Client {
 
     /// The number of the next key.
     fn choose(&mut self) -> u64 {
+        /// The number of different fractions that a skewed choice draws from.
         const STEPS: u64 = 1 << 31;
         let keys = self.load.keys.count;
         match self.load.distribution {

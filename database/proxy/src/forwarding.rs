@@ -1,5 +1,7 @@
 //! The code that `gateway` and `grpc-proxy` share: listening, and connecting to the members in
 //! turn.
+//!
+//! A *program* is a client of the proxy, and a variable of that name is its connection.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -17,8 +19,8 @@ use tokio::net::{TcpListener, TcpStream};
 /// How long to wait after a connection could not be accepted. Most often there are too many.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// The members that SRV records list. Unless the records are trusted, each member must show a
-/// certificate for the domain. If none does, the given endpoints stay, as in etcd.
+/// The endpoints of the members that SRV records list. Unless the records are trusted, each member
+/// must show a certificate for the domain. If none does, the `given` endpoints stay, as in etcd.
 pub async fn discover(
     discovery: Discovery<'_>,
     given: &client::Options,
@@ -44,6 +46,7 @@ pub async fn accept_each<T, F>(listener: TcpListener, serve: impl Fn(TcpStream) 
 where
     F: Future<Output = ()> + Send + 'static,
 {
+    // Whether the last attempt has failed. Only the first of a series of failures is logged.
     let mut is_refusing = false;
     loop {
         match listener.accept().await {
@@ -67,7 +70,7 @@ where
 /// The protocol that a connection to a member will carry.
 #[derive(Clone, Copy, Debug)]
 pub enum Protocol {
-    /// A program's own bytes, with its own TLS.
+    /// Whatever a program sends. The proxy adds no TLS, because the program may use its own.
     Opaque,
     Http1,
     Http2,
@@ -76,7 +79,7 @@ pub enum Protocol {
 /// The members to which connections are passed on.
 pub struct Members {
     members: Mutex<Vec<Arc<Member>>>,
-    /// The number of connections so far. Members take turns.
+    /// The number of connections so far, which decides whose turn it is.
     connections: AtomicUsize,
     dial_timeout: Duration,
     retry_delay: Duration,
@@ -84,12 +87,13 @@ pub struct Members {
 
 struct Member {
     endpoint: Endpoint,
-    /// When it could not be reached, unless it was reached since.
+    /// When a connection to it last failed; `None` if one has succeeded since, or none has failed.
     failed_at: Mutex<Option<Instant>>,
 }
 
 impl Members {
-    /// A member that could not be reached is tried after all others for `retry_delay`.
+    /// The members at the endpoints of `options`. For `retry_delay` after a failed connection, a
+    /// member is tried only after all others.
     pub fn new(options: &client::Options, retry_delay: Duration) -> Result<Self, Failure> {
         let members = Members {
             members: Mutex::default(),
@@ -112,7 +116,8 @@ impl Members {
         self.members().iter().map(|member| member.endpoint.name().to_owned()).collect()
     }
 
-    /// Listens at the `HOST:PORT` of a flag. An empty host stands for all addresses.
+    /// Listens at `address`, the `HOST:PORT` that was given to `flag`. An empty host stands for all
+    /// addresses. It refuses an address that is also a member's endpoint.
     pub fn listen(&self, flag: &str, address: &str) -> Result<TcpListener, Failure> {
         let refused = |reason: &str| Failure::usage(format!("{flag} {address:?}: {reason}"));
         let resolve = |address: &str| address.to_socket_addrs().into_iter().flatten();
@@ -131,8 +136,8 @@ impl Members {
         bind_tcp(own, SocketOptions::default()).map_err(|error| refused(&format!("cannot listen: {error}")))
     }
 
-    /// Connects a program with a member until one of them ends it. Without a member the program's
-    /// connection is closed.
+    /// Copies bytes between a program and a member until one of them ends its connection. If no
+    /// member can be reached, the program's connection is closed.
     pub async fn pass_on(self: Arc<Self>, mut program: TcpStream) {
         if let Some((mut member, _)) = self.connect(Protocol::Opaque).await {
             // Both sides learn of the end by themselves.
@@ -141,7 +146,7 @@ impl Members {
     }
 
     /// Connects to the member whose turn it is, or else to the next that can be reached. Returns
-    /// the connection and the member's `HOST:PORT`.
+    /// the connection and the member's `HOST:PORT`, or `None` if no member can be reached.
     pub async fn connect(
         &self,
         protocol: Protocol,
@@ -182,6 +187,7 @@ impl Member {
         self.failed_at().is_some_and(|at| at.elapsed() < time)
     }
 
+    /// Notes a successful connection, and logs it if the one before had failed.
     fn reached(&self) {
         let had_failed = self.failed_at().take().is_some();
         if had_failed {
@@ -189,6 +195,7 @@ impl Member {
         }
     }
 
+    /// Notes a failed connection, and logs it unless the one before had failed too.
     fn failed(&self, error: &io::Error) {
         let had_failed = self.failed_at().replace(Instant::now()).is_some();
         if !had_failed {

@@ -1,7 +1,7 @@
 //! `synod grpc-proxy`: passes gRPC connections on to the members, and serves their metrics.
 //!
-//! Unlike the gateway it ends the client's TLS and has a certificate of its own for the members.
-//! Each client has its own connection to a member: nothing is cached or merged.
+//! Unlike the gateway it terminates the client's TLS, and shows the members a certificate of its
+//! own. Each client has its own connection to a member: nothing is cached or merged.
 
 mod arguments;
 mod relay;
@@ -27,7 +27,7 @@ use arguments::Arguments;
 pub use arguments::Command;
 use relay::Relay;
 
-/// How long a member that could not be reached is tried after all others.
+/// For this long after a failed connection, a member is tried only after all others.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Passes calls on until the process ends.
@@ -35,6 +35,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     let Command::Start(arguments) = command;
     let mut options = context.global.client_options(context.program)?;
     arguments.check(&options)?;
+    // This option implies TLS, also for endpoints without a scheme.
     if options.skip_verification {
         options.insecure_transport = false;
     }
@@ -56,6 +57,7 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
         let address = &arguments.listen_addr;
         let listener = members.listen("--listen-addr", address)?;
         if let Some(url) = metrics_url {
+            // The listener needs the `HOST:PORT` without the scheme.
             let address = url.to_string();
             let address = address.rsplit('/').next().unwrap_or_default();
             let listener = members.listen("--metrics-addr", address)?;
@@ -78,7 +80,8 @@ pub fn run(context: &Context, command: &Command) -> Result<Exit, Failure> {
     })
 }
 
-/// Members take a common name for the name of a user, so all clients would act as that user.
+/// Fails if the proxy's certificate for the members has a common name. Members take that for the
+/// name of a user, so all clients would act as that user.
 fn refuse_common_name(path: &Path) -> Result<(), Failure> {
     // A file that cannot be read is reported when the certificates are loaded.
     let file = synod_transport::read_credentials(path).unwrap_or_default();
@@ -134,6 +137,7 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
     if interval.is_zero() {
         return std::future::pending().await;
     }
+    // Only the first of a series of failures is logged.
     let mut is_failing = false;
     loop {
         tokio::time::sleep(interval).await;
@@ -147,6 +151,7 @@ async fn follow<T>(members: &Members, options: &client::Options, interval: Durat
     }
 }
 
+/// Reads the member list, and replaces the endpoints by the client URLs of all but the learners.
 async fn synchronize(members: &Members, options: &client::Options) -> Result<(), Failure> {
     let known = members.names();
     let listed = Client::with_endpoints(options, &known)?.members(true).await?.members;

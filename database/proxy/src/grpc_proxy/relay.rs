@@ -17,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::forwarding::{Members, Protocol};
 
-/// The time for a handshake, for the head of a request, and for an answer over HTTP/1.
+/// The time limit for a handshake, for the head of a request, and for an answer over HTTP/1.
 const PATIENCE: Duration = Duration::from_secs(30);
 const HEAD_BYTES_MAX: u64 = 64 << 10;
 const HTTP2_FIRST_LINE: &str = "PRI * HTTP/2.0\r\n";
@@ -26,6 +26,7 @@ const HTTP2_FIRST_LINE: &str = "PRI * HTTP/2.0\r\n";
 #[derive(Clone)]
 pub struct Relay {
     pub members: Arc<Members>,
+    /// The TLS configuration towards clients; `None` if they use no TLS.
     pub tls: Option<Arc<Reloadable<ServerConfig>>>,
     /// False for the listener of metrics, whose clients must not reach the keys.
     pub passes_grpc: bool,
@@ -43,6 +44,7 @@ impl Relay {
     async fn handshake_and_relay(&self, client: TcpStream) -> io::Result<()> {
         let Some(tls) = &self.tls else { return self.relay(client).await };
         let mut config = tls.current();
+        // This listener speaks only HTTP/1, so the handshake must not agree on HTTP/2.
         if !self.passes_grpc {
             Arc::make_mut(&mut config).alpn_protocols = vec![b"http/1.1".to_vec()];
         }
@@ -60,11 +62,13 @@ impl Relay {
             return answered?;
         }
         let Some((mut member, _)) = self.members.connect(Protocol::Http2).await else { return Ok(()) };
+        // The head is the beginning of HTTP/2's preface, which the member needs too.
         member.write_all(head.as_bytes()).await?;
         copy_bidirectional(&mut client, &mut member).await.map(drop)
     }
 
-    /// Answers one request. With HTTP/1.0 the member's answer ends with its connection.
+    /// Answers one HTTP/1 request. The member is asked with HTTP/1.0, so that its answer ends with
+    /// its connection, and can be copied without being parsed.
     async fn answer(&self, head: &str, client: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let refusal = |status: &str| format!("HTTP/1.0 {status}\r\nContent-Length: 0\r\n\r\n");
         let Some(target) = permitted_target(head) else {
