@@ -14,17 +14,21 @@ pub struct Access<'r> {
     pub key: &'r Bytes,
     /// The end of its range, as in a request.
     pub end: &'r [u8],
+    /// The lease of a put; 0 for none.
     pub lease: i64,
-    /// The keys that it has deleted, if that is known.
+    /// The number of keys that it has deleted, if it is a deletion and that is known.
     pub deleted: Option<i64>,
+    /// The bytes of its key, and of its value or the end of its range.
     pub bytes_in: usize,
+    /// The bytes of its part of the response; 0 if that is not known.
     pub bytes_out: usize,
 }
 
 /// What a call has answered, as far as its accesses depend on it.
 #[derive(Clone, Copy)]
 pub enum Response<'r> {
-    /// It has failed, so either branch of a transaction may have run, or none.
+    /// There is no response, as after a failure. Either branch of a transaction may have run, or
+    /// none.
     Unknown,
     Encoded(&'r Bytes),
     /// The size of a response to a read.
@@ -33,6 +37,7 @@ pub enum Response<'r> {
 
 // The parts of responses that matter here. Decoding the real messages would allocate for every key.
 
+/// The header, which is the first field of every response of etcd's services.
 #[derive(Message)]
 pub struct AnyResponse {
     #[prost(message, optional, tag = "1")]
@@ -53,6 +58,7 @@ struct TxnResponse {
     responses: Vec<ResponseOp>,
 }
 
+/// A part of a transaction's response. The one field that is set stays encoded.
 #[derive(Message)]
 struct ResponseOp {
     #[prost(bytes = "bytes", optional, tag = "1")]
@@ -108,6 +114,7 @@ pub fn visit<'r>(request: &'r Request, response: Response<'_>, each: &mut impl F
     }
 }
 
+/// Visits the branch that has run, or both branches if there is no response.
 fn visit_txn<'r>(txn: &'r TxnRequest, response: Option<TxnResponse>, each: &mut impl FnMut(Access<'r>)) {
     let Some(TxnResponse { succeeded, responses }) = response else {
         let requests = txn.success.iter().chain(&txn.failure).filter_map(|op| op.request.as_ref());
@@ -125,16 +132,19 @@ fn visit_txn<'r>(txn: &'r TxnRequest, response: Option<TxnResponse>, each: &mut 
     }
 }
 
+/// Decodes a message; `None` if there is none, or it is malformed.
 pub fn decoded<M: Message + Default>(encoded: Option<&Bytes>) -> Option<M> {
     M::decode(encoded?.clone()).ok()
 }
 
-/// The longest prefix that all keys of a range have.
+/// The longest prefix that all keys of a range have. As in a request, an empty `end` stands for the
+/// key alone, and a zero byte for all keys from it on.
 pub fn prefix_of<'k>(key: &'k [u8], end: &[u8]) -> &'k [u8] {
     let common = key.iter().zip(end).take_while(|(one, other)| one == other).count();
     match (&key[common..], &end[common..]) {
         _ if end.is_empty() => key,
         _ if end == b"\0" => &[],
+        // The usual range of a prefix, such as from `ab` to `ac`. No key in it begins with `ac`.
         ([last, ..], [next]) if last.checked_add(1) == Some(*next) => &key[..=common],
         _ => &key[..common],
     }

@@ -1,7 +1,8 @@
 //! The lines of the audit log: one JSON object for each change that a client of this member made.
 //!
-//! A line has a text or a key of a request only if this file names its field. So a new field with a
-//! value or a secret stays out, whereas a new method is logged.
+//! Requests are described by reflection. A field with a text or with bytes is shown only if `TEXTS`
+//! names it, so a new field with a value or a secret stays out. A method counts as a change unless
+//! `is_change` excepts it, so a new one is logged.
 
 use std::fmt::Debug;
 
@@ -80,7 +81,8 @@ pub fn is_change(method: RpcMethod, request: &Bytes) -> bool {
     }
 }
 
-/// Whether a method may be what frees the disk. It is logged, but never refused for the log's sake.
+/// Whether a method may be needed to free the disk. Its calls are logged, but are not refused while
+/// the audit log is behind.
 pub fn is_cure(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Compact | RpcMethod::Defragment | RpcMethod::Alarm | RpcMethod::MoveLeader)
 }
@@ -105,6 +107,7 @@ pub fn describe(method: RpcMethod, request: &Bytes, response: Option<&Bytes>) ->
         let types = descriptor(method);
         text = format!(r#""request":{}"#, Value::from(decoded(types.input(), request)?));
         let mut created = response.and_then(|response| decoded(types.output(), response)).unwrap_or_default();
+        // The function `key` adds this suffix to the name of a field that is not UTF-8.
         created.retain(|name, _| CREATED.contains(&name.trim_end_matches("_base64")));
         if !created.is_empty() {
             text += &format!(r#","response":{}"#, Value::from(created));
@@ -114,6 +117,7 @@ pub fn describe(method: RpcMethod, request: &Bytes, response: Option<&Bytes>) ->
     }
 
     let (service, _) = method.names();
+    // Only etcd's services begin each response with a header.
     let has_header = !service.starts_with("synod");
     if has_header
         && let Some(AnyResponse { header: Some(header) }) = accesses::decoded(response)
@@ -124,6 +128,7 @@ pub fn describe(method: RpcMethod, request: &Bytes, response: Option<&Bytes>) ->
     Some(text)
 }
 
+/// The JSON object for a put or a deletion; `None` for a read, or a deletion of no keys.
 fn change(access: &Access<'_>) -> Option<Value> {
     let operation = match access.kind {
         Kind::Puts => "put",
@@ -144,7 +149,8 @@ fn change(access: &Access<'_>) -> Option<Value> {
     Some(fields.into())
 }
 
-/// A key as text, or in base64 under another name if it is not UTF-8.
+/// The name and the value of a field with a key: as text, or in base64 under another name if the
+/// key is not UTF-8.
 fn key(name: &str, bytes: &[u8]) -> (String, Value) {
     // No key is longer, but the end of a range may be.
     let bytes = &bytes[..bytes.len().min(KEY_BYTES_MAX)];
@@ -154,6 +160,7 @@ fn key(name: &str, bytes: &[u8]) -> (String, Value) {
     }
 }
 
+/// The fields that a line shows of an encoded message; `None` if it is malformed.
 fn decoded(kind: MessageDescriptor, bytes: &Bytes) -> Option<Map<String, Value>> {
     DynamicMessage::decode(kind, bytes.clone()).ok().as_ref().map(fields)
 }
@@ -161,7 +168,8 @@ fn decoded(kind: MessageDescriptor, bytes: &Bytes) -> Option<Map<String, Value>>
 /// The fields of a message, without texts and bytes that are not among the [`TEXTS`].
 fn fields(message: &DynamicMessage) -> Map<String, Value> {
     let kind = message.descriptor();
-    // The first choice and the first shard have the number 0, which is not sent.
+    // Protobuf does not send a field whose value is 0. But 0 is also the first value of an enum and
+    // the rank of the first shard, so those fields are always shown.
     let counts = |field: &FieldDescriptor| {
         message.has_field(field) || field.kind().as_enum().is_some() || field.name() == "rank"
     };
@@ -182,6 +190,7 @@ fn show_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<(Stri
     }
 }
 
+/// The JSON for the value of the field `name`; `None` if it stays out of the line.
 fn plain(name: &str, value: &Field) -> Option<Value> {
     Some(match value {
         Field::I64(id) if IDS.contains(&name) => format!("{id:x}").into(),

@@ -1,4 +1,4 @@
-//! Who causes the load, who is refused, and who has changed what.
+//! Records which clients cause the load, which are refused, and which have changed what.
 //!
 //! Each connection has an [`Account`], and each of its calls an [`Entry`]. When a call ends, it is
 //! counted for `synod top` (`traffic`), logged if it was refused (`refusals`), and appended to the
@@ -39,18 +39,21 @@ use self::traffic::Traffic;
 use crate::proto::load::{Kind, TrafficRequest, TrafficResponse};
 use crate::text::shorten;
 
-/// The characters of a key, a name or a reason in a line of the log.
+/// The most characters of a key, a name or a reason in a line of the log.
 const CHARACTERS_MAX: usize = 256;
-/// etcd's thresholds.
+/// The default times above which a request, or the applying of a batch of entries, is logged as
+/// slow. They are etcd's.
 const SLOW_REQUEST: Duration = Duration::from_millis(300);
 const SLOW_APPLY: Duration = Duration::from_millis(100);
-/// The accesses of one call that are counted by key. All calls wait while they are added.
+/// The most accesses of one call that are counted by key. An *access* is one read, put or deletion.
+/// They are added under a lock that all calls need.
 const ACCESSES_MAX: usize = 256;
 
 /// What the accounts of a member share.
 pub struct Accounts {
     traffic: Mutex<Traffic>,
     refusals: Refusals,
+    /// Limits the lines about slow requests in the log.
     slow_lines: Mutex<Throttle>,
     slow_request: Duration,
     pub slow_apply: Duration,
@@ -74,6 +77,7 @@ impl Accounts {
         }
     }
 
+    /// The account for a connection from this address, without a user.
     pub fn open(self: &Arc<Self>, address: IpAddr) -> Account {
         Account { accounts: Arc::clone(self), client: Client::at(address) }
     }
@@ -95,6 +99,7 @@ impl Account {
         Account { accounts: Arc::clone(&self.accounts), client: self.client.with_user(name) }
     }
 
+    /// The entry for a call that begins, with its encoded request.
     pub(crate) fn begin(self: Arc<Self>, method: RpcMethod, request: &Bytes) -> Entry {
         Entry {
             account: self,
@@ -123,6 +128,8 @@ impl Account {
         }
     }
 
+    /// Logs a refused request, unless `Refusals` leaves it out as a repetition or as one too many.
+    /// `key` is the first key that the request names.
     pub(crate) fn log_refusal(&self, method: RpcMethod, key: Option<&[u8]>, why: &str) {
         let (_, method) = method.names();
         let why = shorten(why.as_bytes(), CHARACTERS_MAX);
@@ -135,7 +142,8 @@ impl Account {
         }
     }
 
-    /// Whether a request that took this long is to be logged; if so, how many were left out.
+    /// Decides whether a request that took this long is logged as slow. If so, returns the number
+    /// of slow requests that were left out before it.
     pub(crate) fn admit_slow(&self, took: Duration, now: Instant) -> Option<u64> {
         if took <= self.accounts.slow_request {
             return None;
@@ -143,6 +151,7 @@ impl Account {
         self.accounts.slow_lines.lock().unwrap_or_else(PoisonError::into_inner).admit(now)
     }
 
+    /// The client's user, if one is known, and its address.
     pub(crate) fn client(&self) -> (Option<&str>, IpAddr) {
         (self.client.user.as_deref(), self.client.address)
     }
@@ -167,7 +176,7 @@ impl Account {
         self.audit_trouble().map(|trouble| format!("synod: this member {trouble}"))
     }
 
-    /// The rest of a sentence about the member, if its audit log is behind.
+    /// Words that follow "this member", if the lines of its audit log are not being written.
     pub(crate) fn audit_trouble(&self) -> Option<&'static str> {
         let log = self.accounts.audit.as_ref()?;
         if !log.is_behind() {
@@ -193,9 +202,9 @@ pub struct Entry {
     method: RpcMethod,
     request: Bytes,
     began: Instant,
-    /// Whether its time says something about the member, and not about the client.
+    /// Whether its duration says something about the member, and not about the client.
     is_timed: bool,
-    /// The bytes of a stream of responses so far.
+    /// The bytes that were sent so far, for a call that does not end with one encoded response.
     pub bytes_out: usize,
     outcome: Outcome,
 }
@@ -203,13 +212,16 @@ pub struct Entry {
 enum Outcome {
     /// The client has left, or the member has stopped.
     Unknown,
+    /// The call has succeeded. It has its encoded response, unless only the size is known.
     Answered(Option<Bytes>),
+    /// The code and the text of its error.
     Failed(Code, String),
 }
 
 impl Outcome {
     fn failed(status: &Status) -> Outcome {
-        // Locks and elections give their clients the code Unknown for most errors.
+        // Locks and elections give their clients the code Unknown for most errors. The status with
+        // the real code is then the source of that one.
         let original = status.source().and_then(|source| source.downcast_ref::<Status>()).unwrap_or(status);
         Outcome::Failed(original.code(), status.message().to_owned())
     }
@@ -229,6 +241,7 @@ impl Entry {
         self
     }
 
+    /// Ends a call with its encoded response or its error. That drops the entry, which records it.
     pub fn end(mut self, response: Result<&Bytes, &Status>) {
         self.outcome = match response {
             Ok(response) => Outcome::Answered(Some(response.clone())),
@@ -247,6 +260,7 @@ impl Entry {
         };
     }
 
+    /// Adds the call to the member's traffic: one row for the request, and rows for its keys.
     fn count(&self) {
         let Account { accounts, client } = &*self.account;
         let now = Instant::now();
@@ -254,7 +268,8 @@ impl Entry {
             Outcome::Answered(Some(response)) => (Response::Encoded(response), response.len()),
             _ => (Response::Sized(self.bytes_out), self.bytes_out),
         };
-        // A call that times out is load too, and most likely the cause of it.
+        // Only a call that has certainly had no effect is counted without its keys. One that times
+        // out is load too, and most likely the cause of the load.
         let request =
             if self.outcome.is_void() { None } else { accesses::decode(self.method, &self.request) };
         let rows = request.as_ref().map(|request| rows_of(request, response)).unwrap_or_default();
@@ -269,6 +284,7 @@ impl Entry {
         }
     }
 
+    /// Logs the call as refused, with the first key of its request.
     fn log_refusal(&self, why: &str) {
         let request = accesses::decode(self.method, &self.request);
         let mut key = None;
@@ -288,6 +304,7 @@ impl Entry {
         user.as_ref().unwrap_or(&self.account).log_refusal(self.method, key, why);
     }
 
+    /// Appends a line to the audit log, if the call has or may have changed something.
     fn audit(&self, log: &dyn AuditLog) {
         let (result, response) = match &self.outcome {
             Outcome::Answered(response) => ("ok", response.as_ref()),
@@ -298,6 +315,7 @@ impl Entry {
         let (user, address) = self.account.client();
         let user = Value::from(user);
         let (service, method) = self.method.names();
+        // The line names the service without its package.
         let service = service.rsplit('.').next().unwrap_or(service);
         log.append(&format!(
             r#""user":{user},"address":"{address}","method":"{service}/{method}","result":"{result}",{details}"#
@@ -307,10 +325,11 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        // Whoever looks at the load would otherwise see mostly that.
+        // The calls that ask for the load are not counted, or `synod top` would show mostly itself.
         if !matches!(self.method, RpcMethod::LoadTraffic | RpcMethod::LoadSizes) {
             self.count();
         }
+        // Some refused logins have the code Unknown, as in etcd.
         if let Outcome::Failed(code, why) = &self.outcome
             && (is_refusal(*code) || (self.method == RpcMethod::Authenticate && *code == Code::Unknown))
         {
@@ -337,6 +356,7 @@ fn rows_of<'r>(request: &'r Request, response: Response<'_>) -> Vec<KeyRow<'r>> 
         let count = if access.kind == Kind::Deletions { access.deleted.unwrap_or(0) } else { 1 };
         let amount = Amount::new(count.unsigned_abs(), access.bytes_in, access.bytes_out);
         let key = if rows.len() < ACCESSES_MAX { prefix_of(access.key, access.end) } else { &[] };
+        // The rows after the first `ACCESSES_MAX` are the shared ones.
         match rows.iter_mut().skip(ACCESSES_MAX).find(|row| row.kind == access.kind) {
             Some(rest) => rest.amount.add(&amount),
             None => rows.push(KeyRow { kind: access.kind, key, amount }),

@@ -13,30 +13,33 @@ use super::throttle::Throttle;
 
 /// The time after which a reason is logged again for a client.
 const PERIOD: Duration = Duration::from_secs(10 * 60);
-/// Lines that are logged within a period.
+/// The most different lines within a period, apart from those that `Refusals::overflow` admits.
 const LINES_MAX: usize = 256;
 
-/// The lines of the last period.
+/// The refusals that were logged within the last period.
 #[derive(Debug, Default)]
 pub struct Refusals {
+    /// The lines by client and reason.
     recent: Mutex<BTreeMap<(Client, String), Line>>,
-    /// Admits further lines when the period's are used up, if there may be any.
+    /// Admits further lines at a low rate when `LINES_MAX` is reached; `None` to drop them all.
     overflow: Option<Mutex<Throttle>>,
 }
 
 #[derive(Debug)]
 struct Line {
     logged_at: Instant,
-    /// How often the same has happened since.
+    /// How often the client has been refused for this reason since.
     repeated: u64,
 }
 
 impl Refusals {
-    /// For requests, among which invented names must not hide all others.
+    /// The form for refused requests. One client can use up `LINES_MAX` with invented user names,
+    /// and that must not hide the refusals of all others.
     pub(super) fn with_overflow() -> Refusals {
         Refusals { overflow: Some(Mutex::default()), ..Refusals::default() }
     }
 
+    /// Logs a refused connection, unless it is a repetition or one too many.
     pub fn log(&self, address: IpAddr, why: &str) {
         if let Some(repeated) = self.note(&Client::at(address), why, Instant::now()) {
             // Programs search the log for either phrase. The second is etcd's.
@@ -45,7 +48,9 @@ impl Refusals {
         }
     }
 
-    /// Whether to log it; if so, how many repetitions were left out since the last time.
+    /// Counts a refusal, and decides whether it is logged. If so, returns the number of its
+    /// repetitions that were left out since its last line. A line that `overflow` admits gets the
+    /// number of all lines that were left out there.
     pub(super) fn note(&self, client: &Client, why: &str, now: Instant) -> Option<u64> {
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         // Reasons that differ in times or lengths only are the same.

@@ -1,10 +1,12 @@
 //! Sums by key and by client, in bounded memory.
 //!
-//! A sample is exact while it has few different rows. Beyond that it keeps each row with a chance
-//! in proportion to its weight, and scales it up by as much. So every sum of rows stays unbiased.
+//! A sample is exact while it has few different rows. Beyond that it is *reduced*: it keeps each
+//! row with a chance in proportion to the row's weight, and divides the sums of a kept row by that
+//! chance. So every sum of rows stays unbiased.
 //!
-//! The choice is systematic, in the order of the keys. Any prefix is a run of neighbours there, so
-//! one reduction changes its weight by less than that of one kept row. That holds for every way to
+//! The choice is systematic: it adds up the chances in the order of the keys, and keeps a row
+//! whenever the sum passes a whole number. Any prefix is a run of neighbours there, so one
+//! reduction changes its weight by less than that of one kept row. That holds for every way to
 //! group the keys, which can therefore be chosen later (Cohen, Cormode and Duffield,
 //! "Structure-aware sampling", VLDB 2011).
 
@@ -13,8 +15,9 @@ use std::cmp::Ordering;
 use super::client::Client;
 use crate::proto::load::{self as pb, Kind};
 
-/// The beginning of a key that a row keeps.
+/// The most bytes of a key that a row keeps, from its beginning.
 pub const KEY_BYTES_MAX: usize = 128;
+/// The number of kinds, of which `History` is the last.
 const KINDS: usize = Kind::History as usize + 1;
 /// Steps of this size spread evenly between 0 and 1.
 const GOLDEN_RATIO: f64 = 0.618_033_988_749_895;
@@ -25,6 +28,7 @@ pub struct Amount {
     pub count: f64,
     pub bytes_in: f64,
     pub bytes_out: f64,
+    /// The duration of the slowest call. It is a maximum, whereas the other fields are sums.
     pub slowest_seconds: f32,
 }
 
@@ -50,6 +54,7 @@ impl Amount {
     }
 }
 
+/// The amount for one kind, key and client.
 #[derive(Clone, Debug)]
 pub struct Row {
     pub kind: Kind,
@@ -67,11 +72,12 @@ impl Row {
 #[derive(Clone, Debug)]
 pub struct Sample {
     rows: Vec<Row>,
-    /// So many rows at the beginning are in order.
+    /// The number of rows at the beginning that are sorted and distinct. Those after them were
+    /// added since the last reduction, and may repeat each other.
     sorted: usize,
-    /// It is reduced to this many rows when it has twice as many.
+    /// The number of rows to which the sample is reduced when it has twice as many.
     size: usize,
-    /// Where the last reduction began to choose, between 0 and 1.
+    /// The value at which the last reduction began its sum of chances, between 0 and 1.
     offset: f64,
 }
 
@@ -92,18 +98,18 @@ impl Sample {
         }
     }
 
-    /// The rows whose keys have a prefix, in no particular order.
+    /// The rows whose keys begin with `prefix`, in no particular order.
     pub fn rows<'s>(&'s self, prefix: &'s [u8]) -> impl Iterator<Item = &'s Row> {
         self.rows.iter().filter(move |row| row.key.starts_with(prefix))
     }
 
-    /// Frees the memory that only further rows would need.
+    /// Reduces a sample that gets no more rows, and frees its spare memory.
     pub fn close(&mut self) {
         self.reduce();
         self.rows.shrink_to_fit();
     }
 
-    /// A sample of the rows of others, in the form of the API.
+    /// Reduces the rows of other samples to about `size`, and converts them for the API.
     pub fn merge<'r>(size: usize, rows: impl Iterator<Item = &'r Row>) -> Vec<pb::Row> {
         let mut merged = Sample { rows: rows.cloned().collect(), ..Sample::new(size, 0) };
         merged.reduce();
@@ -120,6 +126,7 @@ impl Sample {
         merged.rows.into_iter().map(encode).collect()
     }
 
+    /// Sorts the rows, adds up equal ones, and samples them if more than `size` are left.
     fn reduce(&mut self) {
         self.rows.sort_by(|row, other| row.compare(other.kind, &other.key, other.client.as_ref()));
         self.rows.dedup_by(|row, kept| {
@@ -133,6 +140,7 @@ impl Sample {
         if self.rows.len() > self.size {
             let mut chances = self.chances().into_iter();
             self.offset = (self.offset + GOLDEN_RATIO).fract();
+            // The fraction of the sum of the chances so far.
             let mut reached = self.offset;
             self.rows.retain_mut(|Row { amount, .. }| {
                 let chance = chances.next().expect("there is one for each row");
@@ -161,7 +169,9 @@ impl Sample {
         };
         let weights = Vec::from_iter(self.rows.iter().map(weight));
 
-        // The heaviest rows stay for certain, which leaves fewer places and weights for the others.
+        // A row's chance is its weight divided by `certain_from`, and at most 1. The heaviest rows
+        // thus stay for certain, which leaves fewer places and less weight for the others. So the
+        // threshold is computed again for those, until it falls no further.
         let mut certain_from = f64::INFINITY;
         loop {
             let mut light_rows = 0;

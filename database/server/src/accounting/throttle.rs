@@ -6,15 +6,18 @@ use std::time::{Duration, Instant};
 const BURST_LINES: u32 = 10;
 const PERIOD: Duration = Duration::from_secs(1);
 
+/// A token bucket that is kept as one time: each admitted line moves `rested_at` on by a period.
 #[derive(Debug, Default)]
 pub struct Throttle {
     /// When a whole burst is allowed again.
     rested_at: Option<Instant>,
+    /// The number of lines that were left out since the last admitted one.
     skipped: u64,
 }
 
 impl Throttle {
-    /// Whether to log a line; if so, how many were left out before it.
+    /// Decides whether a line is logged. If so, returns the number of lines that were left out
+    /// before it.
     pub fn admit(&mut self, now: Instant) -> Option<u64> {
         let rested_at = self.rested_at.map_or(now, |at| at.max(now)) + PERIOD;
         if rested_at > now + PERIOD * BURST_LINES {

@@ -1,4 +1,7 @@
-//! The requests of the last ten minutes, by key and by client.
+//! The requests of the last ten minutes, by key and by client, for `synod top`.
+//!
+//! The time is divided into *steps* of ten seconds, each with its own samples. A report merges the
+//! steps of the period that it is asked for.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +12,7 @@ use super::sample::{Amount, Sample};
 use crate::proto::load::{Kind, TrafficRequest, TrafficResponse};
 
 const STEP_SECONDS: u64 = 10;
-/// The steps that are kept besides the present one.
+/// The number of steps that are kept besides the present one.
 const STEPS_MAX: u64 = 60;
 /// The rows that a step keeps for keys and for clients.
 const KEY_ROWS: usize = 512;
@@ -20,16 +23,21 @@ pub const RESPONSE_ROWS_MAX: usize = 2_048;
 #[derive(Clone)]
 pub struct Traffic {
     began: Instant,
-    /// The steps with any requests, the oldest first. They are shared, so that a copy is quick.
+    /// The steps that have ended, the oldest first. An idle step may be missing. They are shared,
+    /// so that a copy is quick.
     past: VecDeque<Arc<Step>>,
     present: Step,
 }
 
 #[derive(Clone)]
 pub struct Step {
+    /// The number of steps between `Traffic::began` and this one.
     number: u64,
+    /// The exact number of requests.
     requests: f64,
+    /// The accesses and events, by key and client.
     keys: Sample,
+    /// The requests, accesses and events by client alone. Its rows have the empty key.
     clients: Sample,
 }
 
@@ -67,14 +75,18 @@ impl Traffic {
         &mut self.present
     }
 
+    /// The rows of the last `request.seconds`, rounded up to whole steps, and the rates of all
+    /// steps.
     pub fn report(mut self, request: &TrafficRequest, now: Instant) -> TrafficResponse {
         let number = self.step(now).number;
         let first = number.saturating_sub(u64::from(request.seconds).div_ceil(STEP_SECONDS).min(STEPS_MAX));
-        // A period that has only just begun would give wild rates.
+        // The seconds since a step began. It is at least 1, because a period that has only just
+        // begun would give wild rates.
         let since = |step| ((now - self.began).as_secs_f64() - (step * STEP_SECONDS) as f64).max(1.0);
         let all = || self.past.iter().map(Arc::as_ref).chain([&self.present]);
         let steps = || all().filter(|step| step.number >= first);
 
+        // The requests per second in each step, the newest first.
         let mut rates = vec![0.0; number.min(STEPS_MAX) as usize + 1];
         for step in all() {
             let seconds = since(step.number).min(STEP_SECONDS as f64);

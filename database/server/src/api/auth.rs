@@ -59,8 +59,8 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthStatusResponse { header, enabled: version.enabled, auth_revision: version.revision })
     }
 
-    /// Exchanges a password for a token. Without a name, the password may be the value of
-    /// `Authorization` with a Kerberos ticket.
+    /// Exchanges a password for a token. If the name is empty, the password may instead be a
+    /// Kerberos ticket, in the form of HTTP's field `Authorization`.
     pub async fn authenticate(
         &self,
         request: pb::AuthenticateRequest,
@@ -127,7 +127,7 @@ impl<B: MemberApi> AuthService<B> {
         let (header, state) = self.users_for(has_role).await?;
         let role = state.role(&request.role).ok_or_else(|| auth_error_status(AuthError::RoleNotFound))?;
         if request.role == ROOT {
-            // It may do everything, whatever was granted to it.
+            // The role root may do everything, whatever was granted to it.
             let perm_type = permission::Type::Readwrite.into();
             let all = Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(b"\0") };
             return Ok(pb::AuthRoleGetResponse { header, perm: vec![all] });
@@ -173,12 +173,14 @@ impl<B: MemberApi> AuthService<B> {
         Ok(pb::AuthRoleRevokePermissionResponse { header })
     }
 
+    /// Changes the users or roles, and returns the header for the response.
     async fn change(&self, change: UserChange) -> Result<Option<pb::ResponseHeader>, Status> {
         self.0.backend.change_users(change).await?;
         Ok(self.0.header_now())
     }
 
-    /// The users and roles, if the caller is root or a user that `concerns` accepts.
+    /// The users and roles, for a caller who may read them: root, or a user for whose name
+    /// `concerns` returns `true`.
     async fn users_for(
         &self,
         concerns: impl Fn(&AuthState, &str) -> bool,

@@ -1,4 +1,7 @@
 //! The Backup service, which is Synod's own and feeds continuous backups.
+//!
+//! Its client is the writer of a backup (`synod backup run`). Several fields of its messages are
+//! bytes in the database's own encoding.
 
 use std::sync::Arc;
 
@@ -14,27 +17,33 @@ use crate::proto::backup::{
     WritersResponse,
 };
 
-/// The most bytes of a change of the records, nearly all of which are the name of its target.
+/// The most bytes of an encoded field in a request. The largest is a change of the records, nearly
+/// all of which is the name of its target.
 const CHANGE_BYTES_MAX: usize = 4 << 10;
 
 pub struct BackupService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> BackupService<B> {
+    /// The marks around a time or a revision, by which a client converts one into the other.
     pub async fn time(&self, request: TimeRequest) -> Result<TimeResponse, Status> {
         Ok(self.member()?.time(request).await?)
     }
 
+    /// The next changes that a writer lacks.
     pub async fn frame(&self, request: FrameRequest) -> Result<FrameResponse, Status> {
         self.0.check_root().await?;
         let frame = self.member()?.frame(decoded(request.wanted)?).await?;
         Ok(FrameResponse { frame: frame.to_bytes() })
     }
 
+    /// Applies a change to the records of the backups' progress, unless it is empty. Returns all
+    /// records, each with the age of its backup.
     pub async fn records(
         &self,
         RecordsRequest { change }: RecordsRequest,
     ) -> Result<RecordsResponse, Status> {
-        // The entry has no caller, so this is the last check, and it waits for the newest roles.
+        // The log entry names no caller, so the replicas cannot check it. This check therefore
+        // waits for the newest roles.
         self.0.check_root().await?;
         let change: Option<RecordChange> = if change.is_empty() { None } else { Some(decoded(change)?) };
         let found = self.member()?.records(change).await?.into_iter();
@@ -43,6 +52,7 @@ impl<B: MemberApi> BackupService<B> {
         Ok(RecordsResponse { records: records.to_bytes(), age_seconds })
     }
 
+    /// The last reports of the writers.
     pub async fn writers(&self, _: WritersRequest) -> Result<WritersResponse, Status> {
         self.0.check_root().await?;
         Ok(WritersResponse { writers: self.member()?.writers() })

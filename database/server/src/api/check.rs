@@ -15,8 +15,8 @@ use crate::proto::etcdserverpb::{
     request_op::Request,
 };
 
-/// etcd counts the entry of its log, which has a header with the request's id, and a tag before the
-/// request and its length.
+/// etcd applies its limit to the entry of its log. Besides the request and its length, that has
+/// these bytes: a header with the request's id, and a tag.
 const ETCD_ENVELOPE_BYTES: usize = 14;
 
 /// The key is not empty, and the sort options are known.
@@ -27,7 +27,8 @@ pub fn range(request: &RangeRequest) -> Result<(), ApiError> {
     if order.is_err() || target.is_err() { Err(errors::INVALID_SORT_OPTION) } else { Ok(()) }
 }
 
-/// The key is not empty, and the request gives no value or lease that it is meant to keep.
+/// The key is not empty, and the request gives no value or lease while it asks to keep the present
+/// one.
 pub fn put(request: &PutRequest) -> Result<(), ApiError> {
     key(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
@@ -65,6 +66,7 @@ pub fn size(request: &impl Message, limits: &Limits) -> Result<(), ApiError> {
     }
 }
 
+/// Checks an operation of a transaction. `remaining` is the budget of a nested transaction.
 fn operation(op: &RequestOp, remaining: usize) -> Result<(), ApiError> {
     match &op.request {
         Some(Request::RequestRange(request)) => range(request),
@@ -75,8 +77,9 @@ fn operation(op: &RequestOp, remaining: usize) -> Result<(), ApiError> {
     }
 }
 
-/// Here this differs from etcd, where a comparison with an unknown result holds: a guard that is
-/// not understood must not let the transaction pass.
+/// The key is not empty, and the result and the target are known. This differs from etcd, where a
+/// comparison with an unknown result holds: a condition that is not understood must not let the
+/// transaction pass.
 fn comparison(compare: &Compare) -> Result<(), ApiError> {
     key(&compare.key)?;
     let result = compare::CompareResult::try_from(compare.result);

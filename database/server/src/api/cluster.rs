@@ -46,7 +46,8 @@ impl<B: MemberApi> ClusterService<B> {
         Ok(ListResponse { header: listed.header, members: listed.members, observers })
     }
 
-    /// This member's own list, which needs no leader, without the peer URLs.
+    /// The list for a client that has not logged in: this member's own, which needs no leader,
+    /// without the peer URLs.
     pub(crate) async fn public_member_list(&self, request: ListRequest) -> Result<ListResponse, Status> {
         let request = ListRequest { linearizable: false, ..request };
         let mut list = self.member_list_with_observers(request).await?;
@@ -70,7 +71,7 @@ impl<B: MemberApi> ClusterService<B> {
         if let Some(backups) = self.0.backend.backups() {
             summary.backup_age_seconds = backups.oldest_age().map(|age| age.as_secs_f64());
             summary.backup_writers = backups.writers();
-            // An error may name the target, or a key.
+            // Any client gets the summary, and an error may name the backup's target or a key.
             for writer in &mut summary.backup_writers {
                 writer.error.clear();
             }
@@ -90,7 +91,8 @@ impl<B: MemberApi> ClusterService<B> {
     /// Adds a member. The operator starts it afterwards.
     pub async fn member_add(&self, request: pb::MemberAddRequest) -> Result<pb::MemberAddResponse, Status> {
         let peer_urls = peer_urls(&request.peer_ur_ls)?;
-        // In the API, the id 0 stands for no member, as in a status without a leader.
+        // The new id must not be 0, which in the API stands for no member, as in a status without a
+        // leader.
         let id = synod_transport::random().max(1);
         let listed = ListedMember { peer_urls, is_learner: request.is_learner };
         let members = self.change(MembershipAction::Add(NodeId(id), listed)).await?;
@@ -136,7 +138,7 @@ impl<B: MemberApi> ClusterService<B> {
     }
 }
 
-/// Sorts the URLs and drops duplicates, as etcd does.
+/// Validates peer URLs. It sorts them and drops duplicates, as etcd does.
 fn peer_urls(urls: &[String]) -> Result<Vec<String>, Status> {
     let urls: Option<BTreeSet<String>> = urls.iter().map(|url| peer_url::normalize(url)).collect();
     match urls {

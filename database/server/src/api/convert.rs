@@ -19,8 +19,8 @@ pub fn consistency(serializable: bool) -> Consistency {
     if serializable { Consistency::Serializable } else { Consistency::Linearizable }
 }
 
-/// The consistency of a transaction that only reads: serializable if all its reads are. `None` if
-/// it writes.
+/// The consistency of a transaction that only reads; `None` if it writes. It is serializable if it
+/// has ranges and all of them are, so one that only compares is linearizable.
 pub fn read_only(request: &pb::TxnRequest) -> Option<Consistency> {
     let mut reads = Reads::default();
     let only_reads = reads.visit(request);

@@ -31,9 +31,9 @@ pub struct Edge<B> {
 /// Conditions that end streaming calls.
 #[derive(Clone, Debug)]
 pub struct Signals {
-    /// The server stops.
+    /// Whether the server is stopping.
     pub stopping: watch::Receiver<bool>,
-    /// There has been no leader for long. Ends the streams that require one.
+    /// Whether there has been no leader for long. That ends the streams that require one.
     pub leaderless: watch::Receiver<bool>,
 }
 
@@ -49,12 +49,13 @@ impl Signals {
 }
 
 impl<B: MemberApi> Edge<B> {
-    /// A copy whose backend acts for a caller; this one, if the backend has no callers.
+    /// A copy whose backend acts for a caller. If the backend knows no users, it returns `self`.
     pub fn for_caller(self: Arc<Self>, caller: Caller) -> Arc<Self> {
         let backend = self.backend.for_caller(caller);
         self.with_backend(backend)
     }
 
+    /// A copy with another backend, or `self` for `None`.
     pub(crate) fn with_backend(self: Arc<Self>, backend: Option<B>) -> Arc<Self> {
         let Some(backend) = backend else { return self };
         Arc::new(Edge {
@@ -66,7 +67,8 @@ impl<B: MemberApi> Edge<B> {
         })
     }
 
-    /// Fails unless the caller may do everything, or authentication is disabled.
+    /// Fails unless the caller may do everything, or authentication is disabled. It waits for all
+    /// changes of users that were acknowledged before.
     ///
     /// # Errors
     /// Permission denied, and the backend's errors.
@@ -78,7 +80,8 @@ impl<B: MemberApi> Edge<B> {
         state.rights(&self.backend.caller()).and_then(|rights| rights.all()).map_err(auth_error_status)
     }
 
-    /// Whether streams that require a leader end. The signal is only cleared at its next tick.
+    /// Whether streams that require a leader end. The signal stays set until its next periodic
+    /// update, so this also checks that there is still no leader.
     pub(crate) fn is_leaderless(&self) -> bool {
         *self.signals.leaderless.borrow() && self.backend.position().leader.is_none()
     }
@@ -87,11 +90,12 @@ impl<B: MemberApi> Edge<B> {
     pub fn header(&self, revision: i64) -> Option<ResponseHeader> {
         let identity = self.backend.identity();
         let own = || (identity.cluster_id, self.backend.position().term);
+        // During a move, clients see the cluster id and the term of the source.
         let (cluster_id, raft_term) = self.backend.shown_cluster().unwrap_or_else(own);
         Some(ResponseHeader { cluster_id, member_id: identity.member_id, revision, raft_term })
     }
 
-    /// The header of a response that is not about a revision. It has the newest.
+    /// The header with the newest revision, for a response that is not about a particular one.
     pub fn header_now(&self) -> Option<ResponseHeader> {
         self.header(self.backend.position().revision)
     }
@@ -107,7 +111,7 @@ pub fn requires_leader(request: &synod_grpc::Request) -> bool {
     request.field("hasleader") == Some(b"true")
 }
 
-/// A bug: the outcome of an operation has another kind.
+/// The status for a bug: the outcome of an operation is of another kind than the operation.
 pub fn mismatch() -> Status {
     Status::from(RequestError::Internal("the outcome is of another kind than its operation".to_owned()))
 }

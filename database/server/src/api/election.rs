@@ -20,7 +20,8 @@ use crate::proto::v3electionpb as pb;
 /// The service Election.
 pub struct ElectionService<B>(pub Arc<Edge<B>>);
 
-/// Leaders that an observer has not taken yet. No more are read until it takes one.
+/// The most responses that wait for an *observer*, a client of the method Observe. No more are read
+/// until it takes one.
 pub const LEADERS_MAX: usize = 1;
 
 impl<B: MemberApi> ElectionService<B> {
@@ -38,6 +39,8 @@ impl<B: MemberApi> ElectionService<B> {
         let entry = QueueEntry::take(Arc::clone(&self.0), &name, lease, value.clone()).await;
         let entry = entry.map_err(final_errors_are_unknown)?;
         let leader = pb::LeaderKey { name, key: entry.key.clone(), rev: entry.revision, lease: entry.lease };
+        // The lease was a candidate already, with another value. Its key gets the new value, and
+        // keeps its place in the queue.
         if entry.found.as_ref().is_some_and(|found| *found != value)
             && let Err(status) = self.put(leader.clone(), value).await
         {
@@ -59,6 +62,7 @@ impl<B: MemberApi> ElectionService<B> {
         Ok(pb::ProclaimResponse { header: self.put(leader, request.value).await? })
     }
 
+    /// Sets the value of a candidate's key, if that key is still the one created at `leader.rev`.
     async fn put(&self, leader: pb::LeaderKey, value: Bytes) -> Result<Option<ResponseHeader>, Status> {
         let put = PutRequest { key: leader.key, value, lease: leader.lease, ..Default::default() };
         let request = queue::put_if(put, leader.rev);
@@ -90,6 +94,7 @@ impl<B: MemberApi> ElectionService<B> {
         Ok(pb::LeaderResponse { header, kv })
     }
 
+    /// Reads a range, and returns the header and the first key.
     async fn read(
         &self,
         request: RangeRequest,
@@ -105,7 +110,7 @@ impl<B: MemberApi> ElectionService<B> {
         request: pb::LeaderRequest,
         observer: mpsc::Sender<Result<Bytes, E>>,
     ) {
-        // The observer's stream ends with an error of its own.
+        // The status is only logged. The observer's stream ends with `closed_early` instead.
         if let Err(status) = self.send_leaders(&request, &observer).await {
             tracing::debug!(%status, "the observation of an election has ended");
         }
@@ -125,6 +130,8 @@ impl<B: MemberApi> ElectionService<B> {
                 .await
                 .map_err(|_| Status::cancelled("the observer has gone away"))
         };
+        // Each turn finds the leader's key, and follows it until it is deleted. It also begins
+        // again when a watch says that the keys have to be read again.
         'leader: loop {
             let (header, first) = self.read(queue::first(&prefix)).await?;
             let mut next_revision = header.map_or(0, |header| header.revision) + 1;
@@ -134,6 +141,7 @@ impl<B: MemberApi> ElectionService<B> {
                     send(header, first).await?;
                     key
                 }
+                // Nobody leads, so the first key that is put into the queue is the leader's.
                 None => {
                     let mut changes = Changes::new(&self.0, [queue::range(&prefix)], next_revision, false);
                     loop {

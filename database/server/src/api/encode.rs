@@ -2,6 +2,10 @@
 //!
 //! This saves a copy of every list of keys as wire messages, and a copy of each revision's events
 //! for every watcher. The bytes equal those of the generated messages, which tests compare.
+//!
+//! In Protocol Buffers a field is a tag, followed by a number or by a length and that many bytes.
+//! All tags here take one byte. The length of a nested message precedes it, so it is computed
+//! before the message is written.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
@@ -81,7 +85,7 @@ pub fn range_begin(header: Option<&pb::ResponseHeader>, out: &mut BytesMut) {
     }
 }
 
-/// Encodes some of its keys.
+/// Encodes keys of a [`pb::RangeResponse`]. It may be called several times for one response.
 pub fn range_keys(kvs: &[KeyValue], out: &mut BytesMut) {
     for kv in kvs {
         put_key_value(out, length_tag(range_field::KVS), kv);
@@ -101,6 +105,8 @@ pub fn range_end(more: bool, count: i64, out: &mut BytesMut) {
 
 /// Encodes the events of a [`pb::WatchResponse`], with previous values only if `prev_kv` is set.
 pub fn events(events: &[Event], prev_kv: bool) -> Bytes {
+    // Each event with its encoded length, the number of its kind and its previous value. The
+    // iterator runs twice: for the size of the buffer, and to fill it.
     let fields = events.iter().map(|event| {
         let before = if prev_kv { event.prev_kv.as_ref() } else { None };
         let kind = match event.kind {
@@ -144,6 +150,7 @@ fn put_key_value(out: &mut BytesMut, tag: u8, kv: &KeyValue) {
     put_number(out, kv_field::LEASE, kv.lease);
 }
 
+/// The length of a key with its value as a message, without the tag and length prefix.
 fn key_value_bytes(kv: &KeyValue) -> usize {
     bytes_bytes(&kv.key)
         + number_bytes(kv.create_revision)
@@ -169,10 +176,12 @@ fn put_bytes(out: &mut BytesMut, field: u8, value: &[u8]) {
     }
 }
 
+/// The length of what `put_number` writes.
 fn number_bytes(value: i64) -> usize {
     if value == 0 { 0 } else { 1 + encoded_len_varint(value as u64) }
 }
 
+/// The length of what `put_bytes` writes.
 fn bytes_bytes(value: &[u8]) -> usize {
     if value.is_empty() { 0 } else { field_bytes(value.len()) }
 }

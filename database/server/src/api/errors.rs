@@ -39,11 +39,13 @@ impl From<ApiError> for Status {
 /// Whether a client's metadata `client-api-version` names 3.6 or a later version.
 pub(crate) fn has_codes_of_3_6(version: &[u8]) -> bool {
     let numbers = std::str::from_utf8(version).unwrap_or_default().split('.');
+    // The numbers are compared in order, like the letters of a word.
     numbers.map_while(|number| number.parse::<u32>().ok()).ge([3, 6])
 }
 
-/// etcd 3.6 changed the codes of three errors. Its Go client tries the next endpoint after a
-/// learner's refusal only if the code is that of its own version.
+/// The code that a status has for a client of 3.6 or later. etcd 3.6 changed the codes of three
+/// errors. Its Go client tries the next endpoint after a learner's refusal only if the code is that
+/// of its own version.
 pub(crate) fn code_since_3_6(status: &Status) -> Code {
     let is_status = |error: &ApiError| error.code == status.code() && error.text == status.message();
     let has_changed = [LEARNER, NOT_CAPABLE, CLUSTER_VERSION_UNAVAILABLE].iter().any(is_status);
@@ -191,6 +193,8 @@ impl From<RequestError> for Status {
             }
             RequestError::Refused(text) => return Status::unknown(text),
             RequestError::Unsupported(what) => return unsupported(what),
+            // This follows the last piece of a damaged store's snapshot. If only history is
+            // missing, the call succeeds, and its status names the missing parts.
             RequestError::LeftOut(parts) => {
                 let left_out = synod_api::incomplete::LeftOut::of_lines(&parts);
                 if left_out.has_keys() {
@@ -250,7 +254,7 @@ pub fn store_status(error: StoreError) -> Status {
         StoreError::TooManyOperations { .. } => TOO_MANY_OPERATIONS,
         StoreError::EmptyKey => EMPTY_KEY,
         StoreError::KeyTooLong { .. } => REQUEST_TOO_LARGE,
-        // A bug: the service tells reads from writes.
+        // This is a bug, because the service passes only transactions without writes to a read.
         StoreError::WriteInReadOnlyTxn => return Status::internal(format!("synod: {error}")),
         StoreError::Snapshot(text) | StoreError::Engine(text) => {
             return Status::unknown(format!("synod: {text}"));

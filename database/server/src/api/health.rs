@@ -1,6 +1,6 @@
 //! The gRPC health service. As in etcd 3.5, the server reports that it serves until it stops, even
-//! without a leader; `/health` and `/readyz` say more. A member that sends its clients away does
-//! not serve.
+//! without a leader; `/health` and `/readyz` say more. The exception is a member that is *shedding*
+//! its clients, because it is stalled while a majority without it is sound.
 
 use tonic::Status;
 
@@ -30,7 +30,7 @@ impl HealthService {
         response(if request.service.is_empty() { self.status() } else { ServingStatus::ServiceUnknown })
     }
 
-    /// The response to such a client when the server stops.
+    /// The response to a client that watches the status, when the server stops.
     pub fn stopped() -> HealthCheckResponse {
         response(ServingStatus::NotServing)
     }

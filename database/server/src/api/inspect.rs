@@ -21,12 +21,12 @@ impl<B: MemberApi> InspectService<B> {
         Ok(pb::MemberResponse { json: self.0.backend.inspect().await? })
     }
 
-    /// Begins a recording, and returns its encoded responses.
+    /// Begins a recording of the member's steps, and returns its encoded responses.
     ///
     /// # Errors
     /// Already exists, during another recording; unavailable, while the server stops.
     pub fn begin_recording(&self, request: &pb::RecordRequest) -> Result<Pieces, Status> {
-        // A shutdown ends only the calls that it finds.
+        // A shutdown ends only the calls that are open when it begins, so no later one may start.
         if *self.0.signals.stopping.borrow() {
             return Err(errors::STOPPED.status());
         }

@@ -1,6 +1,7 @@
 //! The KV service: reads, writes, transactions, compaction.
 //!
-//! A transaction that only reads is not written to the log, so its size is not limited by it.
+//! A transaction that only reads is not written to the log, so the log's limit on the size of a
+//! request does not apply to it.
 
 use std::sync::Arc;
 
@@ -32,7 +33,8 @@ impl<B: MemberApi> KvService<B> {
         Ok(RangeAnswer { header, response })
     }
 
-    /// Reads a range that may have many keys.
+    /// Reads a range that may have many keys. If possible, its response is encoded while the client
+    /// receives it.
     pub async fn range_in_pieces(&self, request: pb::RangeRequest) -> Result<RangeMessage, Status> {
         let consistency = convert::consistency(request.serializable);
         let range = convert::range_request(request.clone());
@@ -59,11 +61,13 @@ impl<B: MemberApi> KvService<B> {
         let unsorted = RangeRequest { sort_target: SortTarget::Key, ..range.clone() };
         let is_ordered = range.sort_order == SortOrder::Descend
             || (range.sort_order == SortOrder::Ascend && range.sort_target != SortTarget::Key);
+        // A range that is not ordered can only fail to be pageable by a filter. For a single key
+        // neither an order nor a filter is an obstacle.
         if (is_ordered || !unsorted.is_pageable()) && !range.range.is_single() {
             let option = if is_ordered { "custom sort orders" } else { "revision filters" };
             return Err(Status::unimplemented(format!("RangeStream does not support {option}")));
         }
-        // If the receiver is gone, so is the client.
+        // Errors of sending are ignored: if the receiver is gone, so is the client.
         Ok(async move {
             let send_all = async {
                 if !range.is_pageable() || !self.0.backend.has_range_views() {
@@ -113,7 +117,7 @@ impl<B: MemberApi> KvService<B> {
 
         let size = check::size(&request, &self.0.limits);
         let operation = Operation::Txn(convert::txn_request(request));
-        // In etcd's order a key that is written twice comes before the size.
+        // As in etcd, a key that is written twice is reported before a request that is too large.
         check_operation(&operation, self.0.limits.txn_operations_max).map_err(errors::store_status)?;
         size?;
         let applied = self.0.backend.propose(operation).await?;
@@ -121,6 +125,7 @@ impl<B: MemberApi> KvService<B> {
         Ok(convert::txn_response(self.0.header(revision), response))
     }
 
+    /// Validates a range request. A learner serves only serializable reads.
     fn check_range(&self, request: &pb::RangeRequest) -> Result<(), Status> {
         check::range(request)?;
         if !request.serializable && self.0.backend.position().is_learner {
@@ -131,12 +136,12 @@ impl<B: MemberApi> KvService<B> {
 
     /// Compacts history.
     pub async fn compact(&self, request: pb::CompactionRequest) -> Result<pb::CompactionResponse, Status> {
-        // Replicas accept any user's compaction, because older logs have such entries. So this is
-        // the last check, and it waits for the newest roles.
+        // Replicas accept any user's compaction, because older logs have such entries. So no check
+        // follows this one, and it waits for the newest roles.
         self.0.check_root().await?;
         let pb::CompactionRequest { revision, physical } = request;
         let applied = match self.0.backend.propose(Operation::Compact { revision }).await {
-            // etcd accepts it before the first compaction.
+            // etcd accepts a compaction at revision 0 if there has been none before.
             Err(RequestError::Store(StoreError::Compacted { requested: 0, compacted: 0 })) => {
                 return Ok(pb::CompactionResponse { header: self.0.header_now() });
             }

@@ -55,13 +55,14 @@ impl<B: MemberApi> LeaseService<B> {
         Ok(pb::LeaseRevokeResponse { header: self.0.header(applied.revision) })
     }
 
-    /// Renews a lease.
+    /// Renews a lease. A time to live of 0 in the response means that the lease does not exist.
     pub async fn renew(
         &self,
         request: pb::LeaseKeepAliveRequest,
     ) -> Result<pb::LeaseKeepAliveResponse, Status> {
         let id = request.id;
-        // Taken before the renewal: at a later revision the lease may have ended again.
+        // The header is taken before the renewal, because at a later revision the lease may have
+        // ended again.
         let header = self.0.header_now();
         let messages = self.0.metrics.rpc.streams();
         messages.keep_alive_requests.add(1);
@@ -70,7 +71,7 @@ impl<B: MemberApi> LeaseService<B> {
         Ok(pb::LeaseKeepAliveResponse { header, id, ttl: ttl.unwrap_or(0) })
     }
 
-    /// A lease's times and keys.
+    /// A lease's times and keys. A time to live of -1 means that the lease does not exist.
     pub async fn lease_time_to_live(
         &self,
         request: pb::LeaseTimeToLiveRequest,

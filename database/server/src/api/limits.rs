@@ -23,27 +23,28 @@ pub struct Limits {
     pub request_bytes_max: usize,
     /// How much larger than `request_bytes_max` a message may be. Larger messages are not read.
     pub message_overhead_bytes_max: usize,
-    /// Operations in a transaction. A nested one gets what its parent has left.
+    /// The most operations in a transaction. A nested one gets what its parent has left.
     pub txn_operations_max: usize,
     /// Larger watch responses are split, if the client allows it.
     pub watch_response_bytes_max: usize,
-    /// Watches in one stream.
+    /// The most watches in one stream.
     pub watches_per_stream_max: usize,
     /// The shortest time to live of a lease, rounded up to seconds. Shorter ones are raised to it.
     pub lease_ttl_min: Duration,
-    /// Client connections. Further ones are closed at once.
+    /// The most connections of clients. Further ones are closed at once.
     pub connections_max: usize,
-    /// Open streams of a connection.
+    /// The most open streams of a connection.
     pub streams_max: u32,
-    /// The header list of a request.
+    /// The most bytes in the header list of a request.
     pub header_bytes_max: u32,
-    /// Incomplete requests of a connection.
+    /// The most bytes in the incomplete requests of a connection.
     pub partial_request_bytes_max: usize,
-    /// Unread bytes of one stream.
+    /// The most bytes that a client may send on one stream before the server reads them.
     pub stream_window_bytes: u32,
-    /// Unread bytes of one connection.
+    /// The most such bytes on all streams of a connection.
     pub connection_window_bytes: u32,
-    /// Responses of one stream that the client has not read. Beyond this no more are made.
+    /// The most bytes of one stream's responses that the client has not read. Beyond this no more
+    /// are made.
     pub send_buffer_bytes_max: usize,
     /// The time limit of the TLS handshake.
     pub handshake_timeout: Duration,

@@ -13,7 +13,7 @@ pub struct LoadService<B>(pub Arc<Edge<B>>);
 impl<B: MemberApi> LoadService<B> {
     pub async fn traffic(&self, request: TrafficRequest) -> Result<TrafficResponse, Status> {
         let account = self.0.backend.account().ok_or(RequestError::Unsupported("a count of requests"))?;
-        // Merging ten minutes takes too long for a thread that serves connections.
+        // Merging the samples of ten minutes takes too long for a thread that serves connections.
         let account = Arc::clone(account);
         let report = tokio::task::spawn_blocking(move || account.report(&request)).await;
         report.map_err(|error| RequestError::Internal(error.to_string()).into())

@@ -17,6 +17,7 @@ use crate::version::EtcdVersion;
 /// client's next request finds the same alarms at any healthy member.
 const ALARM_SPREADS_IN: Duration = Duration::from_millis(100);
 
+/// The entry among a status's errors while this cluster is fenced.
 const FENCE_REPORT: &str = "a fence, because another cluster leads (`synod move status`)";
 
 /// The Maintenance service.
@@ -59,7 +60,8 @@ impl<B: MemberApi> MaintenanceService<B> {
     }
 
     /// The status with the fields of etcd 3.6, if the member reports that version or a later one.
-    /// Unlike a summary, it is for clients that rely on its revision.
+    /// Unlike the status in a summary (`ClusterService::summary`), it is for clients that rely on
+    /// its revision.
     ///
     /// # Errors
     /// The backend's. A member refuses until it has caught up after its start.
@@ -113,6 +115,8 @@ impl<B: MemberApi> MaintenanceService<B> {
     /// of all. Lowering needs the exact alarm, and ignores one that is not raised.
     pub async fn alarm(&self, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
         use pb::alarm_request::AlarmAction;
+        // The kind that the request names; `None` stands for all kinds in a list, and for no alarm
+        // in a change.
         let named = match request.alarm() {
             pb::AlarmType::None => None,
             pb::AlarmType::Nospace => Some(AlarmKind::NoSpace),
@@ -125,6 +129,7 @@ impl<B: MemberApi> MaintenanceService<B> {
         }
 
         let raised = self.0.backend.alarms();
+        // The alarms for the response: those that are listed, or the one that is changed.
         let alarms: Vec<Alarm> = match request.action() {
             AlarmAction::Get => {
                 raised.into_iter().filter(|alarm| named.is_none_or(|kind| kind == alarm.kind)).collect()

@@ -14,20 +14,25 @@ use crate::proto::moving::{ExchangeRequest, ExchangeResponse, OrderRequest, Stat
 pub struct MovingService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> MovingService<B> {
+    /// Describes the move in JSON.
     pub async fn state(&self, request: StateRequest) -> Result<StateResponse, Status> {
         Ok(StateResponse { json: self.member()?.steer(None, request.with_clients).await? })
     }
 
+    /// Carries out an operator's order, such as a switch, and then describes the move.
     pub async fn order(&self, request: OrderRequest) -> Result<StateResponse, Status> {
-        // The entry has no caller, so this is the last check, and it waits for the newest roles.
+        // The log entry names no caller, so the replicas cannot check it. This check therefore
+        // waits for the newest roles.
         self.0.check_root().await?;
         Ok(StateResponse { json: self.member()?.steer(Some(request), false).await? })
     }
 
+    /// Answers a standby of this cluster.
     pub async fn exchange(&self, request: ExchangeRequest) -> Result<ExchangeResponse, Status> {
         let unknown =
             || Status::failed_precondition("synod: the standby has a newer version than the primary");
         let request = Exchange::from_bytes(request.exchange).ok_or_else(unknown)?;
+        // An exchange with steps may change this cluster.
         if request.has_steps() {
             self.0.check_root().await?;
         }

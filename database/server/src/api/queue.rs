@@ -56,11 +56,11 @@ pub struct QueueEntry<B: MemberApi> {
     pub lease: LeaseId,
     /// The header of the response that created or found the entry.
     pub header: Option<pb::ResponseHeader>,
-    /// The key's value, if it was there before.
+    /// The key's value, if the lease had an entry in this queue already.
     pub found: Option<Bytes>,
-    /// The lease was granted for this entry alone.
+    /// Whether the lease was granted for this entry alone.
     owns_lease: bool,
-    /// The entry was the first one when it was taken.
+    /// Whether the entry was the first of the queue when it was taken.
     is_first: bool,
 }
 
@@ -73,8 +73,8 @@ pub enum Turn {
 }
 
 impl<B: MemberApi> QueueEntry<B> {
-    /// Creates the entry of a lease in a queue, or finds it if the lease has one. Lease 0 stands
-    /// for a lease of its own.
+    /// Creates the entry of a lease in a queue, or finds it if the lease has one. If `lease` is 0,
+    /// a lease is granted for the entry.
     ///
     /// # Errors
     /// The errors of transactions and of leases.
@@ -93,6 +93,8 @@ impl<B: MemberApi> QueueEntry<B> {
         let key = Bytes::from([&prefix, number.as_bytes()].concat());
         let put = pb::PutRequest { key: key.clone(), value, lease, ..Default::default() };
         let first = Request::RequestRange(first(&prefix));
+        // The transaction creates the key or else reads it. In both cases it then reads the first
+        // key of the queue.
         let request = pb::TxnRequest {
             compare: vec![created_at(&key, 0)],
             success: operations([Request::RequestPut(put), first.clone()]),
@@ -110,6 +112,7 @@ impl<B: MemberApi> QueueEntry<B> {
         };
 
         let mut ranges = responses.into_iter().map(first_of);
+        // The first response is that of the put, which gives `None`, or has the existing key.
         let own = ranges.next().flatten();
         let first = ranges.next().flatten().ok_or_else(mismatch)?;
         let revision = match &own {
@@ -131,6 +134,7 @@ impl<B: MemberApi> QueueEntry<B> {
             return Ok(Turn::Come(self.header));
         }
         loop {
+            // The key right before this one: the newest of those that were created earlier.
             let before = pb::RangeRequest {
                 max_create_revision: self.revision - 1,
                 sort_order: SortOrder::Descend.into(),
@@ -149,6 +153,7 @@ impl<B: MemberApi> QueueEntry<B> {
             let next_revision = response.header.map_or(0, |header| header.revision) + 1;
             let keys = [self.key.clone(), before.key].map(|key| KeyRange { key, end: Bytes::new() });
             let mut changes = Changes::new(&self.edge, keys, next_revision, true);
+            // After the deletion of either key, or when the watch ends, both are read again.
             changes.next().await?;
         }
     }
@@ -170,8 +175,9 @@ impl<B: MemberApi> QueueEntry<B> {
         turn
     }
 
-    /// Deletes the key. One that had its turn before this request came is kept: an earlier request
-    /// of the same client has won it.
+    /// Deletes the key, or revokes the lease if that was granted for it. A key that had its turn
+    /// before this request came is kept, because an earlier request of the same client has won that
+    /// turn.
     pub async fn leave(&self) {
         if self.found.is_some() && self.is_first {
             return;
@@ -185,7 +191,8 @@ impl<B: MemberApi> QueueEntry<B> {
     }
 }
 
-/// Proposes an operation until it has certainly taken effect, or cannot.
+/// Proposes an operation until it has certainly taken effect, or cannot, or the attempts are used
+/// up.
 async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
     for _ in 0..LEAVE_ATTEMPTS_MAX {
         match edge.backend.propose(operation.clone()).await {
@@ -199,17 +206,18 @@ async fn leave<B: MemberApi>(edge: &Edge<B>, operation: &Operation) {
 /// The pause before the keys are read again, after a stream has ended during a move.
 const REWATCH_PAUSE: Duration = Duration::from_millis(100);
 
-/// The events of some keys.
+/// A watch of some ranges, whose events are taken one at a time.
 pub struct Changes {
     stream: WatchStream,
     /// The events that were received and not taken yet.
     events: VecDeque<Event>,
-    /// During a move from etcd, a stream also ends when the other cluster has to serve it.
+    /// Whether a move is under way. Then a stream also ends when the other cluster has to serve it,
+    /// and not only when the member stops.
     is_moving: bool,
 }
 
 impl Changes {
-    /// Watches ranges from a revision on, or only their deletions.
+    /// Watches ranges from a revision on. With `no_put` it reports only deletions.
     pub fn new<B: MemberApi>(
         edge: &Edge<B>,
         ranges: impl IntoIterator<Item = KeyRange>,
@@ -219,7 +227,7 @@ impl Changes {
         let mut stream = edge.backend.watch_stream();
         for (id, range) in (0..).zip(ranges) {
             let create = WatchCreate { id, range, start_revision, no_put, ..Default::default() };
-            // Once the member has stopped, the outputs end, too.
+            // This fails only if the member has stopped. Then the outputs end, and `next` notices.
             stream.controls.ask(WatchControl::Create(create));
         }
         Changes { stream, events: VecDeque::new(), is_moving: edge.backend.shown_cluster().is_some() }
@@ -277,7 +285,7 @@ pub fn range(prefix: &Bytes) -> KeyRange {
     KeyRange { key: prefix.clone(), end: end(prefix) }
 }
 
-/// The key of a queue that was created first.
+/// The request for the key of a queue that was created first.
 pub fn first(prefix: &Bytes) -> pb::RangeRequest {
     pb::RangeRequest {
         key: prefix.clone(),
@@ -289,13 +297,13 @@ pub fn first(prefix: &Bytes) -> pb::RangeRequest {
     }
 }
 
-/// Puts a key if it was created at that revision.
+/// The transaction that puts a key if it was created at `revision`.
 pub fn put_if(put: pb::PutRequest, revision: Revision) -> pb::TxnRequest {
     let compare = vec![created_at(&put.key, revision)];
     pb::TxnRequest { compare, success: operations([Request::RequestPut(put)]), failure: Vec::new() }
 }
 
-/// Deletes a key if it was created at that revision.
+/// The transaction that deletes a key if it was created at `revision`.
 pub fn delete_if(key: &Bytes, revision: Revision) -> pb::TxnRequest {
     let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
     pb::TxnRequest {
@@ -305,7 +313,8 @@ pub fn delete_if(key: &Bytes, revision: Revision) -> pb::TxnRequest {
     }
 }
 
-/// The prefix ends with a slash, and `0` is the byte after it.
+/// The end of the range of a queue's keys. The prefix ends with a slash, and `0` is the byte after
+/// that.
 fn end(prefix: &Bytes) -> Bytes {
     [&prefix[..prefix.len() - 1], b"0"].concat().into()
 }
@@ -314,7 +323,8 @@ fn get(key: &Bytes) -> pb::RangeRequest {
     pb::RangeRequest { key: key.clone(), ..Default::default() }
 }
 
-/// Revision 0 stands for a key that does not exist.
+/// The comparison that a key was created at `revision`. Revision 0 stands for a key that does not
+/// exist.
 fn created_at(key: &Bytes, revision: Revision) -> pb::Compare {
     pb::Compare {
         result: CompareResult::Equal.into(),
@@ -329,7 +339,7 @@ fn operations(requests: impl IntoIterator<Item = Request>) -> Vec<pb::RequestOp>
     requests.into_iter().map(|request| pb::RequestOp { request: Some(request) }).collect()
 }
 
-/// The first key of a read within a transaction.
+/// The first key of a read within a transaction; `None` if it has none, or is no read.
 fn first_of(response: pb::ResponseOp) -> Option<KeyValue> {
     match response.response {
         Some(Response::ResponseRange(range)) => range.kvs.into_iter().next(),

@@ -39,12 +39,12 @@ use crate::proto::etcdserverpb as pb;
 
 /// The approximate size of a piece.
 pub const PIECE_BYTES: usize = 256 << 10;
-/// Bytes of a response that are kept from the first reading.
+/// The most bytes of a response that are kept from the first reading.
 pub const KEPT_BYTES_MAX: usize = 8 << 20;
-/// Bytes that all responses of this process keep together. Further bytes are read twice.
+/// The most bytes that all responses of this process keep together. Further bytes are read twice.
 pub const ALL_KEPT_BYTES_MAX: usize = 256 << 20;
-/// Follows the last message of a stream. A task that panics only closes its channel, and the client
-/// must not take the keys until then for the whole range.
+/// The empty piece that follows the last message of a stream. A task that panics only closes its
+/// channel, and the client must not take the keys until then for the whole range.
 pub(crate) const STREAM_END: Bytes = Bytes::new();
 /// The number of the field of a [`pb::RangeStreamResponse`] that has a part of the response.
 const STREAM_RESPONSE_FIELD: u32 = 1;
@@ -68,9 +68,9 @@ pub enum RangeMessage {
 /// The first pieces of a response, kept from the first reading.
 struct Kept {
     pieces: VecDeque<Bytes>,
-    /// Bytes that count against the bounds.
+    /// The bytes that count against the bounds, which are those of all pieces but the first.
     bytes: usize,
-    /// Bytes that all responses keep.
+    /// The sum of `bytes` over all responses.
     all: &'static AtomicUsize,
 }
 
@@ -98,13 +98,14 @@ impl Drop for Kept {
     }
 }
 
-/// Reads a range.
+/// Reads a range, and returns its response: whole if one piece has all keys, and otherwise as
+/// pieces that a new task produces.
 ///
 /// # Errors
 /// The store's, or that the response is larger than any gRPC message can be.
 ///
 /// # Panics
-/// If the request does not come in pieces.
+/// If the request is not pageable (`RangeRequest::is_pageable`).
 pub async fn range(
     view: Box<dyn RangeView>,
     header: Option<pb::ResponseHeader>,
@@ -125,6 +126,7 @@ pub async fn range(
     let mut kept = Kept { pieces: VecDeque::from([out.freeze()]), bytes: 0, all: &ALL_KEPT_BYTES };
     // The second reading begins at `from`, after the last piece that is kept.
     let mut from = next.clone();
+    // The kept pieces must be consecutive, so none is kept after the first that has no room.
     let mut keeps = true;
     while let Some(cursor) = next {
         tokio::task::yield_now().await;
@@ -179,9 +181,11 @@ pub(crate) async fn stream(
     Ok(())
 }
 
-/// As [`stream`], for a response that was built as a whole.
+/// As [`stream`], for a response that was built as a whole. Once its keys are taken out, `answer`
+/// encodes as the header and the count, which go into the last message.
 pub(crate) async fn stream_whole(mut answer: encode::RangeAnswer, messages: &PieceSender) {
     let kvs = std::mem::take(&mut answer.response.kvs);
+    // The index of the first key that is not sent yet, and the bytes from there on.
     let mut first = 0;
     let mut bytes = 0;
     for (index, kv) in kvs.iter().enumerate() {
@@ -224,8 +228,9 @@ impl RangeReader {
         self.view.fetch_piece(&self.request, cursor, PIECE_BYTES).await
     }
 
-    /// The fields after the keys, of which there are `keys`.
+    /// The encoded fields after the keys. `keys` is the number of keys in all pieces.
     async fn end(&self, keys: usize) -> Result<Bytes, RequestError> {
+        // If the pieces have all keys of the range, the store need not count them.
         let is_all = self.request.limit <= 0 && !self.request.count_only;
         let RangeTotal { count, more } = if is_all {
             RangeTotal { count: keys as i64, more: false }

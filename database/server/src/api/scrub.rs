@@ -19,11 +19,13 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 pub struct ScrubService<B>(pub Arc<Edge<B>>);
 
 impl<B: MemberApi> ScrubService<B> {
+    /// Begins a pass over all files, or reports on one.
     pub async fn pass(&self, request: PassRequest) -> Result<PassResponse, Status> {
         let member = self.0.backend.diagnosis().ok_or(RequestError::Unsupported("a scrub"))?;
         Ok(member.scrub(request).await?)
     }
 
+    /// Takes lost keys that `synod repair` offers from a backup or a standby, or only lists them.
     pub async fn repair(&self, request: RepairRequest) -> Result<RepairResponse, Status> {
         let member = self.0.backend.diagnosis().ok_or(RequestError::Unsupported("a repair"))?;
         let unknown =
@@ -33,9 +35,12 @@ impl<B: MemberApi> ScrubService<B> {
     }
 }
 
-/// Repeats a change of the members that waits for a scrub, until the `deadline` of its client is
-/// so near that another attempt would keep the reason from it. Without a deadline there is one
-/// attempt: nothing would tell that a client of the JSON gateway has given up.
+/// Makes a change of the members, and repeats it while it is refused because a scrub is under way.
+/// (The only voter reads its whole store before it accepts a second one.)
+///
+/// It stops when the client's `deadline` is so near that the client would time out during another
+/// attempt, and never learn the reason. Without a deadline there is one attempt: nothing would tell
+/// that a client of the JSON gateway has given up.
 pub(crate) async fn after_scrub<T, F>(deadline: Option<Instant>, change: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
@@ -44,6 +49,7 @@ where
         let began = Instant::now();
         let result = change().await;
         let is_scrubbing = result.as_ref().is_err_and(|status| status.message().starts_with(SCRUBBING));
+        // The next attempt is expected to take as long as this one.
         let has_time =
             deadline.is_some_and(|deadline| Instant::now() + began.elapsed() + ANSWER_TIME < deadline);
         if !is_scrubbing || !has_time {

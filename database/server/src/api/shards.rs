@@ -47,7 +47,8 @@ impl<B: MemberApi> ShardsService<B> {
         Ok(pb::CutResponse { keys: self.0.backend.cut_keys(span, pieces).await? })
     }
 
-    /// The keys at the places that divide the bytes of a range evenly.
+    /// The keys at the places that divide the bytes of a range evenly. Unlike the keys of a cut,
+    /// they may repeat.
     pub async fn sample(&self, request: pb::CutRequest) -> Result<pb::CutResponse, Status> {
         let (span, pieces) = span_and_pieces(request)?;
         Ok(pb::CutResponse { keys: self.0.backend.sample_keys(span, pieces).await? })
@@ -66,6 +67,7 @@ impl<B: MemberApi> ShardsService<B> {
     pub async fn abandon(&self, request: pb::AbandonRequest) -> Result<pb::AbandonResponse, Status> {
         super::check::size(&request, &self.0.limits)?;
         let mut order = Abandonment::default();
+        // `after` names the last plan that the client has seen, to which `rank` refers.
         order.after.0 = request.after;
         order.rank = request.rank;
         order.replicas = request.replicas.into_iter().map(NodeId).collect();
@@ -80,7 +82,7 @@ impl<B: MemberApi> ShardsService<B> {
         Ok(pb::PlanResponse {})
     }
 
-    /// What operators have decided about members and shards.
+    /// The intents: what operators have decided about members and shards.
     pub async fn intents(&self, request: pb::IntentsRequest) -> Result<pb::IntentList, Status> {
         let consistency =
             if request.serializable { Consistency::Serializable } else { Consistency::Linearizable };
@@ -93,7 +95,7 @@ impl<B: MemberApi> ShardsService<B> {
         })
     }
 
-    /// Changes these decisions.
+    /// Adds and removes intents, together with a plan if the request has one.
     pub async fn intend(&self, request: pb::IntendRequest) -> Result<pb::PlanResponse, Status> {
         super::check::size(&request, &self.0.limits)?;
         let mut change = IntentChange::default();
@@ -129,6 +131,7 @@ fn intents_of(list: pb::IntentList) -> Intents {
     intents
 }
 
+/// Validates a request for a cut or a sample. An empty `end` stands for no end.
 fn span_and_pieces(pb::CutRequest { start, end, pieces }: pb::CutRequest) -> Result<(Span, usize), Status> {
     if !(1..=SHARDS_MAX).contains(&(pieces as usize)) {
         return Err(Status::invalid_argument(format!(

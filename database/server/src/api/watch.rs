@@ -6,8 +6,9 @@
 //! connection passes in nothing more. So a slow client costs what is in its stream and in the
 //! backend's bounded queue.
 //!
-//! The session gives each watch an id for the backend that is never used again. So a client can
-//! reuse its own id as soon as it has canceled a watch.
+//! A watch has two ids: its *client id*, and a *backend id* that the session never uses again. So a
+//! client can reuse its own id as soon as it has canceled a watch. In the code, `watch` is usually
+//! the backend id.
 //!
 //! Clients match responses to creations by their order. So the refusal of a creation waits for the
 //! responses to those before it.
@@ -40,7 +41,7 @@ use pb::watch_request::RequestUnion;
 /// The id in responses that are about no watch, or about all.
 const NO_WATCH: WatchId = -1;
 
-/// Lists of events in [`Encoded`].
+/// The most lists of events that [`Encoded`] keeps.
 const ENCODED_MAX: usize = 4;
 
 /// The watches of one client's stream.
@@ -53,16 +54,18 @@ pub struct Session<B: MemberApi> {
     next_watch: WatchId,
     /// From client ids to backend ids, without canceled watches.
     ids: BTreeMap<WatchId, WatchId>,
-    /// The next id for a watch whose client names none, unless it is taken.
+    /// The next client id for a watch whose client names none, unless it is taken.
     next_id: WatchId,
     /// Creations without a response, in order.
     creations: VecDeque<Creation>,
     /// Responses that the connection has not taken.
     answers: VecDeque<Answer>,
-    /// Responses that were taken, and are not in the metrics yet.
+    /// The number of responses that were taken, and are not in the metrics yet. They are added
+    /// together when no more wait.
     uncounted_answers: u64,
     has_stopped: bool,
-    /// Why the client may watch nothing.
+    /// Why the client may watch nothing, if that is so. It is the reason for refusing each
+    /// creation.
     refusal: Option<String>,
     /// The token that has identified the client.
     token: Option<Bytes>,
@@ -86,16 +89,19 @@ struct Watch {
     prev_kv: bool,
     fragment: bool,
     progress_notify: bool,
-    /// Nothing was sent since the last [`Session::notify_progress`].
+    /// Whether no event was sent since the last [`Session::notify_progress`].
     is_idle: bool,
 }
 
 enum Creation {
+    /// The backend has been asked for the watch with this backend id.
     Requested(WatchId),
+    /// The session has refused it for this reason.
     Refused(Cow<'static, str>),
 }
 
-/// A cache of encoded events, by the list that they are in.
+/// A cache of encoded lists of events. Watches of the same keys get the same list, so a list is
+/// recognized by its address.
 #[derive(Debug, Default)]
 pub struct Encoded {
     /// The newest first.
@@ -112,6 +118,7 @@ struct EncodedList {
 }
 
 impl Encoded {
+    /// The encoded events, from the cache if it has them.
     fn of(&mut self, events: &Arc<[Event]>, prev_kv: bool) -> Bytes {
         let is_wanted = |list: &&EncodedList| Arc::ptr_eq(&list.events, events) && list.prev_kv == prev_kv;
         if let Some(list) = self.recent.iter().find(is_wanted) {
@@ -238,7 +245,7 @@ impl<B: MemberApi> Session<B> {
     fn admit(&mut self, request: &pb::WatchCreateRequest) -> Result<WatchId, Cow<'static, str>> {
         let key = &request.key;
         let end = &request.range_end;
-        // Such a client has lost its revision, and must read the keys again.
+        // A client with a negative revision has lost its position, and must read the keys again.
         if request.start_revision < 0 {
             return Err(errors::COMPACTED.text.into());
         }
@@ -264,6 +271,7 @@ impl<B: MemberApi> Session<B> {
             return Err(errors::watch::TOO_MANY.into());
         }
 
+        // The id 0 leaves the choice to the server.
         if request.watch_id != 0 {
             let taken = self.ids.contains_key(&request.watch_id);
             return if taken { Err(errors::watch::DUPLICATE_ID.into()) } else { Ok(request.watch_id) };
@@ -328,6 +336,7 @@ impl<B: MemberApi> Session<B> {
         self.answer_refusals();
     }
 
+    /// Answers the refused creations that no longer wait for an earlier one.
     fn answer_refusals(&mut self) {
         while let Some(Creation::Refused(reason)) = self.creations.front_mut() {
             let reason = std::mem::take(reason).into_owned();
@@ -387,6 +396,7 @@ impl<B: MemberApi> Session<B> {
         self.answers.push_back(Answer::Own(pb::WatchResponse { canceled: true, ..answer }));
     }
 
+    /// A response with only the header and the client id.
     fn answer(&self, watch_id: WatchId, revision: Revision) -> pb::WatchResponse {
         pb::WatchResponse { header: self.edge.header(revision), watch_id, ..Default::default() }
     }
@@ -433,7 +443,7 @@ fn go_error(status: &Status) -> String {
     format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
 }
 
-/// An empty key stands for the smallest key.
+/// The range of a watch. An empty key stands for the smallest key.
 fn watch_range(key: Bytes, end: Bytes) -> KeyRange {
     KeyRange { key: if key.is_empty() { Bytes::from_static(b"\0") } else { key }, end }
 }
