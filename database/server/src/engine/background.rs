@@ -9,6 +9,8 @@ use tokio::sync::oneshot;
 
 use crate::member_api::RequestError;
 
+/// Starts `work` on a new thread with a lower priority, and does not wait for it.
+///
 /// # Errors
 /// When the system starts no thread.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), RequestError> {
@@ -20,7 +22,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Req
     spawned.map(drop).map_err(|error| RequestError::Internal(format!("cannot start a thread: {error}")))
 }
 
-/// Waits for the result; `None` if the work panics.
+/// As [`spawn`], but waits for the result; `None` if the work panics.
 ///
 /// # Errors
 /// When the system starts no thread.
@@ -36,8 +38,8 @@ pub async fn run<T: Send + 'static>(
     Ok(result.await.ok())
 }
 
-/// Runs work for which somebody waits, who must hear of its panic. The error is the panic's
-/// message.
+/// Runs `work` on this thread, and turns a panic into an error with its message. It is for work
+/// whose caller waits elsewhere, and must hear of the failure.
 pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_text(&*panic))
 }

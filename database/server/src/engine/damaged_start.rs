@@ -18,11 +18,13 @@ use super::join::{ASK_AGAIN_AFTER, ask_briefly};
 /// How long a member that cannot read a file waits for the others, before it reads the file again.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// Waits until the other members can do without the data of this one, which cannot start because
-/// of `damage`. Then prepares a new directory, in which its next start recovers. That start keeps
-/// the old one as `diverged-N`. It returns without that if the error has passed.
+/// Waits until the other members can do without the data of this one, which cannot start because of
+/// `damage`. Then prepares a new directory, in which its next start recovers. That start keeps the
+/// old one as `diverged-N`. If the error passes first, this function returns without preparing
+/// anything.
 ///
-/// Meanwhile the member answers on its peer port, so that no other is forced past its data.
+/// Meanwhile the member answers on its peer port, so that no other member takes it for lost and is
+/// forced (`--force-new-cluster`) without its data.
 ///
 /// # Errors
 /// When the member cannot listen for peers, or the new directory cannot be written.
@@ -39,6 +41,7 @@ pub async fn replace_damaged(
 }
 
 async fn wait(config: &MemberConfig, tls: &TlsOptions, damage: &StartError) -> Result<(), StartError> {
+    // The reason for waiting that was logged last.
     let mut logged = None;
     let mut read_at = Instant::now();
     loop {
@@ -67,13 +70,15 @@ async fn wait(config: &MemberConfig, tls: &TlsOptions, damage: &StartError) -> R
     }
 }
 
+/// Checks the directory again, and returns whether it still has an error that may pass.
 async fn is_still_unreadable(config: &MemberConfig) -> bool {
     let config = config.clone();
     let checked = tokio::task::spawn_blocking(move || check_directory(&config)).await;
     matches!(checked, Ok(Err(error)) if error.may_pass())
 }
 
-/// The members for a new directory, if the others can do without the old one.
+/// Asks the other members whether they can do without this one's directory. If so, returns the
+/// newest of their lists of members, for the new directory.
 async fn ask_whether_spare(config: &MemberConfig, tls: &TlsOptions) -> Result<Membership, StillNeeded> {
     let ask = async |url: &String| {
         let text = ask_briefly(url, config, tls).await?;

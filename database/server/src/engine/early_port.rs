@@ -1,4 +1,7 @@
 //! The peer port of a member that does not run yet. It only tells other members about its data.
+//!
+//! A member that is about to be forced takes a silent peer for lost, and gives up the writes that
+//! only this peer has (`force_inquiry.rs`). An answer on this port prevents that.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -10,11 +13,12 @@ use synod_datadir::{MemberConfig, StartError};
 use synod_transport::{Introduction, ListenOptions, TlsOptions, Transport};
 use tokio::runtime::{Builder, Handle};
 
-/// Most openings end sooner. It is far below the time for which a forced member asks.
+/// The time after which a member answers during the opening of its directory. Most openings end
+/// sooner. It is far below the time for which a forced member asks.
 const SLOW_OPENING: Duration = Duration::from_secs(1);
 
 /// Runs the opening of a data directory. If that is slow, as when a file cannot be read, the member
-/// answers meanwhile that it waits, so that no other is forced past its data.
+/// answers meanwhile that it waits, so that no other member is forced without its data.
 pub(super) fn answer_during<T>(
     config: &MemberConfig,
     tls: &TlsOptions,
@@ -24,6 +28,7 @@ pub(super) fn answer_during<T>(
     if config.other_urls().next().is_none() {
         return open();
     }
+    // Nothing is ever sent. `end` reports the drop of `opening`, which follows when `open` returns.
     let (opening, end) = mpsc::channel::<()>();
     let answer = move || {
         if end.recv_timeout(SLOW_OPENING) != Err(RecvTimeoutError::Timeout) {

@@ -4,6 +4,8 @@
 //! would take the others for lost. So a member first listens on its peer port, and only then asks.
 //! Of two members whose inquiries overlap, at least one therefore hears the other. A member that
 //! has decided says that it has a leader, which refuses every later one.
+//!
+//! A *rival* is another member that is being forced at the same time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +27,8 @@ use super::join::ask_briefly;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long another member that is being forced may take to read its log and to decide.
 const RIVAL_TIME_MAX: Duration = Duration::from_secs(60);
-/// A member that cannot go ahead answers for as long as one that waits for silent members.
+/// How long a member that cannot go ahead still answers its rivals. That is as long as they wait
+/// for a silent member.
 const WARNING_TIME: Duration = SILENCE_MAX;
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
@@ -34,6 +37,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 pub struct ForceInquiry {
     config: MemberConfig,
     tls: TlsOptions,
+    /// What this member answers about its own data.
     own: Arc<Mutex<PeerData>>,
     transport: Transport,
 }
@@ -57,8 +61,9 @@ impl ForceInquiry {
         Ok(ForceInquiry { config, tls, own, transport })
     }
 
-    /// Decides whether the member may be forced with this data. Returns what may be lost by that,
-    /// in words.
+    /// Decides whether the member may be forced with the data `own`. It asks the others in rounds,
+    /// until there is an objection, or all have answered and none is a rival, or the time is up.
+    /// Returns what may be lost by that, in words.
     ///
     /// # Errors
     /// The reason for the refusal, with what the operator can do.
@@ -75,6 +80,7 @@ impl ForceInquiry {
             let is_last_round = waited >= patience;
             let verdict = check_force(NodeId(self.config.member_id), &own, &peers);
             match (verdict, rival) {
+                // A rival does not tell the end of its log until it has read that.
                 (Err(Objection::Untold(_)), Some(_)) if !is_last_round => {}
                 (Err(objection), _) => return Err(self.explain(objection, &own, &peers)),
                 // A rival that has not heard this member may still go ahead.
@@ -82,9 +88,11 @@ impl ForceInquiry {
                     return Err(self.explain(Objection::Preferred(rival), &own, &peers));
                 }
                 (Ok(()), None) if is_last_round || self.silent(&peers).is_empty() => {
+                    // From here on, this answer refuses every rival.
                     lock(&self.own).has_leader = true;
                     return Ok(self.describe_stakes(&own, &as_known_to(&own, &peers)));
                 }
+                // A member is still silent, or a rival has yet to give up.
                 (Ok(()), _) => {}
             }
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
@@ -137,6 +145,7 @@ impl ForceInquiry {
         members.filter(|id| id.0 != self.config.member_id && !peers.contains_key(id)).collect()
     }
 
+    /// The text of a refusal, with what the operator can do.
     fn explain(&self, objection: Objection, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
         match objection {
             Objection::Leader(peer) => format!(
@@ -196,6 +205,7 @@ impl ForceInquiry {
         }
     }
 
+    /// Says where the cluster goes on from, and which writes may be lost by that.
     fn describe_stakes(&self, own: &PeerData, peers: &BTreeMap<NodeId, PeerData>) -> String {
         let mut text =
             format!("the cluster goes on from this member's log, which ends at {}", describe_end(own));

@@ -1,4 +1,4 @@
-//! Signed tokens (`--auth-token jwt`): JSON Web Tokens, RFC 7519, with the claims of etcd's.
+//! Signed tokens (`--auth-token jwt`): JSON Web Tokens, RFC 7519, with the same claims as in etcd.
 //!
 //! Any holder of the key can make them, so a token needs no entry in the log, and outlives
 //! restarts. It is valid until it expires or its user's password changes.
@@ -56,6 +56,7 @@ pub enum JwtError {
     Signing,
 }
 
+/// A value of `sign-method`, with the algorithms that sign and that verify.
 #[derive(Clone, Copy)]
 enum Method {
     Hmac(hmac::Algorithm),
@@ -117,6 +118,7 @@ enum Verifier {
 /// Signs and checks tokens.
 pub struct Jwt {
     method: &'static str,
+    /// `None` if this member only checks tokens.
     signer: Option<Signer>,
     verifier: Verifier,
     ttl: Duration,
@@ -158,6 +160,7 @@ impl Jwt {
             _ => None,
         };
 
+        // The public key that belongs to the private one.
         let own = signer.as_ref().and_then(Signer::public_key);
         let verifier = match (method, &signer, public) {
             (Method::Hmac(_), Some(Signer::Hmac(key)), _) => Verifier::Hmac(key.clone()),
@@ -177,7 +180,7 @@ impl Jwt {
         Ok(Jwt { method: name, signer, verifier, ttl: files.ttl })
     }
 
-    /// A token for a user whose password was right at that revision.
+    /// A token for a user whose password was right at that revision of the users and roles.
     ///
     /// # Errors
     /// [`JwtError::VerifyOnly`] without a private key.
@@ -219,10 +222,12 @@ impl Jwt {
             }
         }
 
+        // A time that is no number becomes NaN, which fails every comparison below.
         let seconds = |name: &str| claims.get(name).map(|time| time.as_f64().unwrap_or(f64::NAN));
         let now = now() as f64;
         // As in etcd, an `exp` of 0 is like none. Only the owner of the key can write either.
         let has_begun = |name| seconds(name).is_none_or(|from| now >= from.floor());
+        // The claims are the token's expiry, the time before which it is not valid, and its issue.
         let counts =
             seconds("exp").is_none_or(|end| end == 0.0 || now < end) && has_begun("nbf") && has_begun("iat");
         let user = claims.get("username")?.as_str()?.to_owned();
@@ -233,6 +238,8 @@ impl Jwt {
 }
 
 impl Method {
+    /// The algorithm by which `ring` checks a signature with a public key. It is never asked of
+    /// `Hmac` and `P521`, which have verifiers of their own.
     fn verification(self) -> &'static dyn VerificationAlgorithm {
         match self {
             Method::Rsa(_, algorithm) | Method::Ecdsa(_, algorithm, _) => algorithm,
@@ -242,6 +249,8 @@ impl Method {
 }
 
 impl Signer {
+    /// Reads the content of a key file: a shared secret as it is, or a private key in PEM. The
+    /// error is a clause about the file.
     fn new(method: Method, key: &[u8]) -> Result<Signer, String> {
         if let Method::Hmac(algorithm) = method {
             return Ok(Signer::Hmac(hmac::Key::new(algorithm, key)));
@@ -282,6 +291,7 @@ impl Signer {
         signer.map_err(rejected)
     }
 
+    /// The public key in the form of [`key_bits`]; `None` for a shared secret.
     fn public_key(&self) -> Option<Vec<u8>> {
         match self {
             Signer::Hmac(_) => None,
@@ -331,13 +341,15 @@ fn invalid(error: impl fmt::Display) -> String {
     format!("it is not valid: {error}")
 }
 
-/// Wraps an elliptic curve key as OpenSSL writes it, so that `ring` reads it.
+/// Wraps an elliptic curve key in the form SEC 1, as OpenSSL writes it, into PKCS #8, which `ring`
+/// reads.
 fn pkcs8(curve: Curve, key: &[u8]) -> Vec<u8> {
     let key = der_element(OCTET_STRING_TAG, &[key]);
     der_element(SEQUENCE_TAG, &[PKCS8_VERSION, curve, &key])
 }
 
-/// The tag, the length and the joined parts. A long length begins with the number of its bytes.
+/// Encodes a DER element: the tag, the length and the joined parts. A length of 128 or more follows
+/// a byte with the high bit and the number of the length's bytes.
 fn der_element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let mut element = match content.len() {

@@ -19,14 +19,15 @@ const SERVICE: &str = "HTTP";
 const KEYTAB_BYTES_MAX: u64 = 1 << 20;
 /// The bits of a file's mode that let every user read or write it.
 const OTHERS_READ_OR_WRITE: u32 = 0o006;
-/// In a pattern it matches one component, and in a user it stands for that component.
+/// The wildcard of a rule. In the pattern it matches any one component of a principal, and in the
+/// user's name it stands for that component.
 const ANY: &str = "*";
 
 /// The settings of logins with Kerberos tickets.
 #[derive(Debug)]
 pub struct Kerberos {
     keytab: PathBuf,
-    /// The member's own realm: that of its keys at the start, unless they had several.
+    /// The member's own realm, which is that of its keys at the start; `None` if they had several.
     realm: Option<String>,
     /// Patterns of principals with their users. A pattern without a realm has the member's own.
     rules: Vec<(Name, String)>,
@@ -71,7 +72,8 @@ impl Kerberos {
         Ok(Kerberos { keytab: keytab.to_owned(), realm, rules })
     }
 
-    /// Checks a client's token, and returns its user. The error is a sentence for the client.
+    /// Checks a client's SPNEGO token, and returns its user and the facts of the accepted ticket.
+    /// The error is a sentence for the client.
     ///
     /// It reads a file, so it may block.
     pub(crate) fn accept(&self, token: &[u8]) -> Result<(String, Accepted), String> {
@@ -92,7 +94,8 @@ impl Kerberos {
             || u64::from_le_bytes(generate(&system).expect("the system gives random bytes").expose());
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let accepted = offer.accept(&keys, now, &mut random).map_err(|refusal| refusal.to_string())?;
-        // The standard still takes such a ticket for some minutes, but its token would be void.
+        // Kerberos allows for skewed clocks, and so takes an expired ticket for some more minutes.
+        // But the token for the client ends with the ticket, and would be void at once.
         if accepted.end <= now {
             return Err(format!("{} by this member's clock; run kinit", Refusal::TicketExpired));
         }
@@ -102,7 +105,8 @@ impl Kerberos {
     /// The user of a client whose ticket comes from the KDC of the realm `issuer`.
     fn user_of(&self, client: &Name, issuer: &str) -> Result<String, String> {
         let own = self.realm.as_deref();
-        // A KDC can write any name into a ticket, so only the member's own may vouch for others.
+        // A KDC can write any name into a ticket, so only that of the member's own realm may vouch
+        // for clients of other realms.
         if client.realm() != issuer && own != Some(issuer) {
             return Err(format!(
                 "expected a ticket for {client} from its own realm, found one from {issuer}"
@@ -113,6 +117,7 @@ impl Kerberos {
     }
 }
 
+/// Reads the keys of `HTTP` services from a key table. It fails if there are none.
 fn read(path: &Path) -> Result<Vec<Entry>, KerberosError> {
     let wrong = |problem: &dyn std::fmt::Display| KerberosError::Keytab(path.to_owned(), problem.to_string());
     let file = File::open(path).map_err(|error| wrong(&error))?;
@@ -134,11 +139,14 @@ fn read(path: &Path) -> Result<Vec<Entry>, KerberosError> {
     Ok(entries)
 }
 
+/// Splits `PRINCIPAL=USER` into the pattern and the user; `None` if the rule is malformed.
 fn parse_rule(rule: &str) -> Option<(Name, String)> {
     let (pattern, user) = rule.rsplit_once('=')?;
     let pattern = Name::parse(pattern.trim(), "").ok()?;
     let user = user.trim();
     let mut wildcards = pattern.components().iter().filter(|part| part.contains(ANY));
+    // A pattern has at most one wildcard, which is a whole component. The user may have the
+    // wildcard only if the pattern does.
     let is_clear = match (wildcards.next(), wildcards.next()) {
         (None, _) => !user.contains(ANY),
         (Some(only), more) => only == ANY && more.is_none(),
@@ -154,6 +162,7 @@ fn apply((pattern, user): &(Name, String), client: &Name, own_realm: Option<&str
     let matches = client.realm() == realm
         && client.components().len() == pattern.components().len()
         && pairs.clone().all(|(wanted, found)| wanted == ANY || wanted == found);
+    // The client's component at the place of the wildcard.
     let any = pairs.find(|(wanted, _)| *wanted == ANY).map_or("", |(_, found)| found);
     matches.then(|| user.replace(ANY, any))
 }

@@ -1,7 +1,7 @@
 //! Identifies clients, and checks their permissions.
 //!
 //! The users and roles are replicated ([`synod_database::auth`]). The apply thread publishes them
-//! here, as it does with alarms. While authentication is disabled, a request checks one flag.
+//! here. While authentication is disabled, a request checks only one flag, `is_guarded`.
 //!
 //! # Every path is checked
 //! A client's calls go through a handle that is bound to its caller
@@ -11,8 +11,8 @@
 //! before a change of users can reach a view, and cleared only when authentication is disabled.
 //!
 //! # Tokens
-//! A simple token is a random text that all members learn from the log ([`tokens`]). A member that
-//! does not know one may only be behind: it waits for a read index from the leader, and checks
+//! A *simple* token is a random text that all members learn from the log ([`tokens`]). A member
+//! that does not know one may only be behind: it waits for a read index from the leader, and checks
 //! again. A signed token names its user ([`jwt`]).
 
 mod jwt;
@@ -37,7 +37,7 @@ use tokens::Tokens;
 pub use jwt::{Jwt, JwtError, JwtFiles};
 pub use kerberos::{Kerberos, KerberosError};
 
-/// etcd's default, which it also uses in place of an invalid cost.
+/// etcd's default cost of hashing a password, which it also uses in place of an invalid one.
 pub const BCRYPT_COST: u32 = 10;
 
 /// The authentication settings for clients.
@@ -45,11 +45,11 @@ pub const BCRYPT_COST: u32 = 10;
 pub struct AuthOptions {
     /// Signs tokens; without it they are random.
     pub jwt: Option<Arc<Jwt>>,
-    /// How long a random token lives that is not used.
+    /// How long a random token stays valid after its last use.
     pub token_ttl: Duration,
     /// The cost of hashing a password: one more doubles the time.
     pub bcrypt_cost: u32,
-    /// A client without a token is the user that its certificate names.
+    /// Whether a client without a token is the user that its certificate names.
     pub certificate_users: bool,
 }
 
@@ -67,13 +67,15 @@ impl Default for AuthOptions {
 /// The users and roles as this member has applied them, and the logins it knows.
 #[derive(Default)]
 pub struct Auth {
+    /// Whether authentication is enabled, or the replica has work that may enable it.
     is_guarded: AtomicBool,
-    /// The last entry that may change the users, among those that the replica was given.
+    /// The index of the last entry that may change the users, among those that the replica was
+    /// given. Until it is applied, `is_guarded` stays set.
     expected: AtomicU64,
     state: RwLock<Arc<AuthState>>,
     pub tokens: Tokens,
     pub passwords: Passwords,
-    /// It is set at the start, if the member takes tickets.
+    /// The settings for Kerberos, which are set at the start if the member takes tickets.
     pub kerberos: OnceLock<Arc<Kerberos>>,
 }
 
@@ -84,7 +86,8 @@ impl Auth {
     }
 
     /// Prepares for a snapshot or an entry that may change the users: from now on, a read must
-    /// check the users in its view. The replica may put off the entry, which is at `index`.
+    /// check the users in its view. The replica may put off the entry, so this lasts until it has
+    /// applied the one at `index`. That is 0 for a snapshot.
     pub fn expect(&self, index: Index) {
         self.expected.fetch_max(index.0, Ordering::Relaxed);
         self.is_guarded.store(true, Ordering::Release);
@@ -101,8 +104,9 @@ impl Auth {
         has_changed
     }
 
-    /// Learns of logins that were made at `since` or later, before their clients are answered.
-    /// Logins of an unknown age are dropped: their tokens may have died long ago.
+    /// Takes the logins out of a batch of applied entries, before their clients are answered.
+    /// `since` is the earliest time at which they can have been made. If that is not known they are
+    /// dropped, because their tokens may have expired long ago.
     pub fn learn(&self, applied: &mut Applied, since: Option<Instant>) {
         for login in applied.logins.drain(..) {
             if let Some(since) = since {
@@ -119,7 +123,8 @@ impl Auth {
         Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The users and roles that are in a view.
+    /// The users and roles that are in a view. They are decoded only if their version is not the
+    /// published one.
     pub fn state_of(&self, view: &StoreView) -> Result<Arc<AuthState>, RequestError> {
         let state = self.state();
         let is_same = state.version() == auth_version_of(view)?;

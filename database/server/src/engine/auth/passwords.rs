@@ -12,11 +12,13 @@ use crate::member_api::RequestError;
 
 /// Longer passwords cannot be hashed.
 const PASSWORD_BYTES_MAX: usize = 72;
-/// Passwords that wait or are being hashed.
+/// The most passwords that wait or are being hashed. Further requests are refused.
 const WAITING_MAX: usize = 1_000;
 
 pub struct Passwords {
+    /// A permit for each password that waits or is being hashed.
     waiting: Semaphore,
+    /// A permit for each hash that is being made, for at most half of the cores, rounded up.
     running: Arc<Semaphore>,
 }
 
@@ -42,6 +44,7 @@ impl Passwords {
         Ok(hash.format_for_version(bcrypt::Version::TwoA).into())
     }
 
+    /// Whether a password matches a stored hash.
     pub async fn check(&self, password: String, hash: Bytes) -> Result<bool, RequestError> {
         // An invalid hash matches no password.
         let fits = |hash: &str| bcrypt::verify(password, hash).unwrap_or(false);
@@ -54,6 +57,7 @@ impl Passwords {
     ) -> Result<T, RequestError> {
         let _waiting = self.waiting.try_acquire().map_err(|_| RequestError::TooManyRequests)?;
         let turn = Arc::clone(&self.running).acquire_owned().await.map_err(|_| RequestError::Stopped)?;
+        // The thread holds the permit, because it goes on if the client cancels its call.
         let working = tokio::task::spawn_blocking(move || {
             let result = work();
             drop(turn);

@@ -13,10 +13,10 @@ use synod_database::auth::Login;
 
 use crate::member_api::RequestError;
 
-/// Letters of a token. Each has some 5.7 bits.
+/// The number of letters in a token. Each has some 5.7 bits.
 const TOKEN_LETTERS: usize = 32;
 const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-/// It stands between the letters of a token and its end, in seconds since 1970.
+/// The separator between the letters of a token and the time of its end, in seconds since 1970.
 const BEFORE_END: char = '.';
 /// With more tokens, the one that was not used for the longest time is forgotten.
 const TOKENS_MAX: usize = 100_000;
@@ -27,7 +27,9 @@ pub struct Tokens(Mutex<Table>);
 struct Table {
     /// The logins by token.
     logins: HashMap<Bytes, UsedLogin>,
+    /// How long a token stays valid after its last use.
     ttl: Duration,
+    /// When the expired logins were last removed.
     swept: Instant,
 }
 
@@ -53,7 +55,7 @@ impl Tokens {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).add(login, made);
     }
 
-    /// The login of a token. This counts as a use.
+    /// The login of a token, unless that is unknown or has expired. This counts as a use.
     pub fn find(&self, token: &Bytes) -> Option<Login> {
         if end_of(token).is_some_and(|end| SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() >= end) {
             return None;
@@ -97,7 +99,8 @@ pub fn random() -> Result<String, RequestError> {
     while token.len() < TOKEN_LETTERS {
         let failed = |_| RequestError::Internal("the system gives no random numbers".to_owned());
         random.fill(&mut bytes).map_err(failed)?;
-        // Without the last numbers each letter is equally likely.
+        // Only bytes below a multiple of the number of letters count, so that each letter is
+        // equally likely.
         let even = bytes.iter().map(|byte| usize::from(*byte)).filter(|byte| *byte < 4 * LETTERS.len());
         token.extend(
             even.take(TOKEN_LETTERS - token.len()).map(|byte| char::from(LETTERS[byte % LETTERS.len()])),
@@ -111,6 +114,7 @@ pub fn random_until(end: Duration) -> Result<String, RequestError> {
     Ok(format!("{}{BEFORE_END}{}", random()?, end.as_secs()))
 }
 
+/// The time since 1970 at which a token from [`random_until`] expires; `None` for other tokens.
 fn end_of(token: &[u8]) -> Option<Duration> {
     let end = str::from_utf8(token.get(TOKEN_LETTERS..)?).ok()?.strip_prefix(BEFORE_END)?;
     end.parse().ok().map(Duration::from_secs)

@@ -32,6 +32,7 @@ impl MemberHandle {
             Verdict::Accept => return Ok(()),
             Verdict::Corrupt => return Err(RequestError::Corrupt),
             Verdict::Full => {
+                // The task for maintenance raises the alarm, and then drops `hold`.
                 let (hold, raised) = oneshot::channel();
                 alarms.refusals.send_modify(|refusals| refusals.push(Refusal { usage, hold }));
                 tokio::select! {

@@ -1,4 +1,7 @@
 //! Identifies the clients of a member, logs them in, and checks their rights.
+//!
+//! A token is either *simple*, a random text that all members learn from the log, or a signed JWT.
+//! A `revision` in this file is that of the users and roles, not that of the keys.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
@@ -13,8 +16,9 @@ use crate::engine::auth::{BCRYPT_COST, tokens};
 use crate::engine::state::freshness::BEHIND;
 use crate::member_api::{Consistency, Credentials, Need, Negotiated, RequestError, TICKET_REFUSED};
 
+/// The costs that bcrypt accepts.
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
-/// How long, and how often, a login with a ticket waits for a peer to report its level.
+/// How long, and how often, a login with a ticket waits for a peer to report its format level.
 const LEVEL_WAIT: std::time::Duration = std::time::Duration::from_millis(250);
 const LEVEL_WAITS_MAX: u32 = 6;
 
@@ -44,7 +48,8 @@ impl MemberHandle {
             return Ok(());
         }
         let state = self.shared.auth.state();
-        // A simple token ends with its user's password, as in etcd.
+        // As in etcd, a simple token becomes invalid when its user's password changes. For a JWT or
+        // a certificate, `rights` decides below.
         if let Caller::User { name, revision } = &self.caller
             && self.auth.jwt.is_none()
             && self.caller != Caller::certified(name)
@@ -78,7 +83,7 @@ impl MemberHandle {
             return Ok(Caller::Nobody);
         }
         if self.shared.members.is_new() {
-            // It has neither the keys yet nor the users.
+            // A member with a new data directory has neither the keys nor the users yet.
             self.wait_for(Consistency::Linearizable).await?;
         } else if self.shared.freshness.may_be_behind() {
             self.wait_for(Consistency::Linearizable).await.map_err(|error| match (error, need) {
@@ -105,7 +110,7 @@ impl MemberHandle {
             Credentials { common_name: Some(name), .. } => Caller::certified(&name),
             _ => Caller::Nobody,
         };
-        // The token may have been waited for.
+        // `user_of` may have waited for newer users, so they are read again.
         let state = self.shared.auth.state();
         // A certificate may name a user that does not exist. etcd reports that where root is
         // needed.
@@ -123,6 +128,7 @@ impl MemberHandle {
         Ok(caller)
     }
 
+    /// The user of a token. If this member may only be too far behind to know, it catches up first.
     async fn user_of(&self, token: &Bytes) -> Result<Caller, RequestError> {
         if let Some(jwt) = &self.auth.jwt {
             let (name, revision) = jwt.verify(token).ok_or(AuthError::InvalidToken)?;
@@ -130,8 +136,8 @@ impl MemberHandle {
             if is_future() {
                 self.wait_for(Consistency::Linearizable).await?;
             }
-            // It comes from another cluster with the same key, and no change of a password would
-            // end it.
+            // This member is up to date, so the token comes from another cluster with the same key.
+            // With its high revision, no change of a password would end it.
             if is_future() {
                 return Err(AuthError::OldRevision.into());
             }
@@ -145,6 +151,7 @@ impl MemberHandle {
         Ok(self.known_user(token).ok_or(AuthError::InvalidToken)?)
     }
 
+    /// The user of a simple token, if this member knows the login and that is still valid.
     fn known_user(&self, token: &Bytes) -> Option<Caller> {
         let Login { user, revision, .. } = self.shared.auth.tokens.find(token)?;
         let counts = self.shared.auth.state().accepts(&user, revision);
@@ -169,6 +176,7 @@ impl MemberHandle {
             return Err(AuthError::WrongPassword.into());
         }
 
+        // The revision at which the password was right. A later change of it ends the token.
         let checked = state.version().revision;
         if let Some(jwt) = &self.auth.jwt {
             return jwt.sign(&name, checked).map_err(|error| RequestError::Refused(error.to_string()));
@@ -202,7 +210,8 @@ impl MemberHandle {
                 .map_err(|error| RequestError::Refused(error.to_string()))?,
             None => tokens::random_until(accepted.end)?,
         };
-        // A JWT is verified by its signature, so the other members need only a simple token.
+        // The other members verify a JWT by its signature, so only a simple token goes into the
+        // log. The login is proposed in either case, so that a replayed ticket is refused.
         let shared = self.auth.jwt.is_none().then(|| token.clone().into());
         let client = accepted.client.to_string();
         let login = TicketLogin::new(
@@ -240,6 +249,7 @@ impl MemberHandle {
         self.shared.auth.passwords.hash(password, cost).await
     }
 
+    /// Proposes a change of the users or a login, and waits until it is applied.
     pub(crate) async fn propose_users(&self, change: Change) -> Result<(), RequestError> {
         match self.command(Command::Propose(change)).await {
             Err(RequestError::Outdated(_)) => Err(RequestError::Unsupported(

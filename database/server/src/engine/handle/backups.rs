@@ -26,11 +26,14 @@ impl BackupApi for MemberHandle {
     fn time(&self, asked: TimeRequest) -> BoxFuture<'_, Result<TimeResponse, RequestError>> {
         async move {
             let view = self.view(Consistency::Linearizable).await?;
+            // A client asks for the revision of a time, or with the time `u64::MAX` for the time of
+            // a revision. The answer has the two marks around what it asks for.
             let is_early = |mark: &Mark| mark.millis <= asked.millis && mark.revision < asked.revision;
             let (mut early, late) = times::split(&*view, is_early, 1)?;
             let now = Mark { millis: unix_millis(), revision: view.revision() };
             if asked.millis == u64::MAX {
-                // Without an early mark, the client takes the time of the revision for unknown.
+                // A step back of the clock (`Setback`) may have dropped the revision's mark.
+                // Without an early mark, the client takes its time for unknown.
                 if Setback::all(&*view)?.iter().any(|setback| setback.hides(asked.revision)) {
                     early = None;
                 }
@@ -55,7 +58,8 @@ impl BackupApi for MemberHandle {
             self.check_copy(&view)?;
             let millis = unix_millis();
 
-            // With shards, each read of compacted history would keep it for longer.
+            // Compacted history is given only if the record of a backup retains it. With shards,
+            // each read of that history would keep it for longer.
             if let Some(after) = wanted.after
                 && after.saturating_add(1) < view.compacted()
                 && !Record::all(&*view)?.iter().any(|record| record.holds_history && record.saved <= after)
@@ -81,6 +85,7 @@ impl BackupApi for MemberHandle {
     ) -> BoxFuture<'_, Result<Vec<(Record, Duration)>, RequestError>> {
         async move {
             if let Some(RecordChange::Begin(record) | RecordChange::Report(record, _)) = &mut change {
+                // Retained history counts towards the quota, so a backup that is stuck loses it.
                 record.holds_history = self.shared.may_hold_history(record);
             }
             match change {
@@ -116,8 +121,8 @@ fn read_frame(
     let mut frame = Frame::begin(view, wanted, millis)?;
     let shared = Arc::clone(&handle.shared);
     let compacted = StoreError::Compacted { requested: frame.after, compacted: view.revision() };
-    // Changes that no member has any more would stop the backup for good. So it gets a gap, and
-    // continues with a new snapshot.
+    // Changes that no member has any more would stop the backup for good. So they are reported as
+    // compacted: the backup gets a gap, and continues with a new snapshot.
     let as_gap = |error| {
         let report = shared.damage.report();
         let is_lost = report.is_unrepaired && report.is_last_copy;
@@ -133,6 +138,7 @@ fn read_frame(
         bytes += encoded.len();
         frame.add(view, encoded, &page)?;
         if bytes >= FRAME_BYTES {
+            // The frame is full, so only the pages that complete its last revision follow.
             frame.until = pages.end_soon(&page);
         }
     }

@@ -1,5 +1,5 @@
-//! Follows a client's request to its end, for the metrics, the log and the list of slow requests,
-//! and a recording.
+//! Follows a client's request to its end, for the metrics, the log, the list of slow requests, and
+//! a *recording* of the member's steps if one is under way.
 //!
 //! A request that is neither slow nor recorded costs two or three readings of the clock, a
 //! reference to its key and a few atomic additions. A serializable read of one key costs not even
@@ -32,31 +32,34 @@ const KEY_CHARACTERS_MAX: usize = 128;
 /// The outcome of a request that has succeeded.
 const ANSWERED: &str = "answered";
 
-/// A request in progress. If it is dropped before its end, its client has abandoned it.
+/// A request in progress. If it is dropped before its end, its client has abandoned it. `S` is a
+/// reference to the member's state, or an `Arc` for a range that is read in pieces.
 pub struct Call<S: Deref<Target = Shared>> {
     shared: S,
     request: RequestType,
+    /// The first key of the request; empty if it has none.
     key: Bytes,
     /// `None` if the request is not measured, or has ended.
     began: Option<Instant>,
     progress: Progress,
-    /// Its id in the recording.
+    /// Its id in the recording; `None` if it is not recorded, or has ended.
     recorded: Option<u64>,
     account: Option<Arc<Account>>,
 }
 
+/// How far a request has come. If it is slow, this decides which stages its time is divided into.
 #[derive(Clone, Copy)]
 enum Progress {
-    /// The id is known once the core has answered.
+    /// The request is a change. Its id is known once the core has answered.
     Change(Option<RequestId>),
-    /// A linearizable read waits until it is allowed.
+    /// A linearizable read waits for its read index.
     Confirming,
     /// The store is being read, since this time.
     Reading { since: Instant },
 }
 
 impl<S: Deref<Target = Shared>> Call<S> {
-    /// A request of the member itself, which is not followed.
+    /// A call that notes nothing, for a request of the member itself. Reads begin with it too.
     pub fn ignored(shared: S) -> Self {
         Call {
             shared,
@@ -106,6 +109,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
         call
     }
 
+    /// Makes this a read that is measured from now on.
     fn begin_read(&mut self, request: RequestType, key: Bytes, consistency: Consistency) {
         let began = Instant::now();
         self.request = request;
@@ -145,7 +149,7 @@ impl<S: Deref<Target = Shared>> Call<S> {
         }
     }
 
-    /// `result` has the revision, and the number of keys if it is known.
+    /// Ends a read. `result` has the revision, and the number of keys if it is known.
     pub fn end_read(&mut self, result: Result<(Revision, Option<u64>), &RequestError>) {
         match result {
             Ok((revision, keys)) => self.end(ANSWERED, keys, &|| {
@@ -155,6 +159,9 @@ impl<S: Deref<Target = Shared>> Call<S> {
         }
     }
 
+    /// Ends the request; further calls do nothing. `keys` is the number of keys that it has read or
+    /// deleted, if known. `text` describes the result, and is called only for a recording or the
+    /// log.
     fn end(&mut self, outcome: &'static str, keys: Option<u64>, text: &dyn Fn() -> String) {
         if let Some(id) = self.recorded.take() {
             self.shared.recorder.answer(id, outcome, text());
@@ -214,7 +221,7 @@ impl<S: Deref<Target = Shared>> Drop for Call<S> {
 /// The request for a range that is read in pages.
 pub struct PagedCall {
     call: Call<Arc<Shared>>,
-    /// The keys of the pages so far.
+    /// The number of keys in the pages so far.
     keys: u64,
 }
 
@@ -256,6 +263,7 @@ fn kind(request: RequestType) -> &'static str {
     }
 }
 
+/// The key of a transaction's first comparison or, without any, of its first operation.
 fn first_key(txn: &TxnRequest) -> Bytes {
     if let Some(compare) = txn.compare.first() {
         return compare.range.key.clone();
@@ -282,7 +290,8 @@ impl MeasuredRange {
         MeasuredRange { view, shared, call: Mutex::new(PagedCall::new(call)) }
     }
 
-    /// Reads the view. After damage it reads the same revision in a view that has the repair.
+    /// Reads the view. If that meets damage, it waits for the repair, and reads the same revision
+    /// in a newer view, as long as that has the keys and the revision.
     async fn read<T>(
         &self,
         request: &RangeRequest,

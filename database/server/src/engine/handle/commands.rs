@@ -21,6 +21,8 @@ impl MemberHandle {
         self.reply_of(self.ask(command).await)
     }
 
+    /// Turns the refusals among the core's responses into errors. `None` means that the member has
+    /// stopped.
     pub(crate) fn reply_of(&self, response: Option<ClientResponse>) -> Result<Reply, RequestError> {
         match response {
             Some(ClientResponse::Reply(Reply::Refused(Refusal::Outdated(member)))) => {
@@ -40,10 +42,12 @@ impl MemberHandle {
         self.ask_with_id(command).await.map(|(_, response)| response)
     }
 
-    /// Also returns the id that the core gave the request.
+    /// As [`MemberHandle::ask`], and also returns the id that the core gave the request.
     async fn ask_with_id(&self, command: Command) -> Option<(RequestId, ClientResponse)> {
         let (waiter, response) = oneshot::channel();
         let command = ClientCommand { command, waiter: Some(Waiter::Once(waiter)) };
+        // While a connection collects a batch, the batcher keeps the input, which is then submitted
+        // with that batch.
         if let Some(input) = self.shared.batcher.add(CoreInput::Client(command))
             && !self.shared.submit([input])
         {
@@ -52,7 +56,8 @@ impl MemberHandle {
         response.await.ok()
     }
 
-    /// Gives the core commands in one batch. A reply is missing if the member stops first.
+    /// Gives the core commands in one batch. The replies are in the same order, each `None` if the
+    /// member stops first.
     pub(super) async fn ask_all(&self, commands: Vec<Command>) -> Vec<Option<Reply>> {
         let mut inputs = Vec::new();
         let mut responses = Vec::new();
@@ -75,7 +80,8 @@ impl MemberHandle {
 
     /// The command for a change by this handle's caller.
     fn proposal(&self, operation: Operation) -> Command {
-        // An anonymous proposal is checked all the same when it is applied.
+        // A change without a caller is checked too when it is applied, as that of an anonymous
+        // client.
         if self.caller == Caller::Nobody || !self.shared.auth.is_guarded() {
             Command::Propose(Change::Store(operation))
         } else {
@@ -83,6 +89,8 @@ impl MemberHandle {
         }
     }
 
+    /// Proposes a change in this cluster, unless the quota, the disk or an alarm forbids it, and
+    /// waits until it is applied.
     pub(super) async fn propose_here(&self, operation: Operation) -> Result<Applied, RequestError> {
         let fits = maintenance::fits(&operation, self.shared.store.size_bytes(), self.config.quota_bytes);
         if !fits || self.shared.store.space.is_full() || self.shared.alarms.is_any_raised() {

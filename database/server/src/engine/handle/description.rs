@@ -37,6 +37,7 @@ impl MemberHandle {
         let alarms = self.alarms().into_iter();
         let alarms =
             alarms.map(|alarm| json!({ "member": hex(alarm.member_id), "kind": alarm.kind.to_string() }));
+        // The number of watches that still read from the history.
         let behind = metrics.slow_watchers.get();
         let document = json!({
             "id": hex(self.config.member_id),
@@ -83,7 +84,8 @@ impl MemberHandle {
         members.map(|member| (member.id, name(member.id, member.name))).collect()
     }
 
-    /// `None` while the keyspace is whole.
+    /// The numbers of all shards, and of those that this member holds or is copying; `None` while
+    /// the keyspace is whole.
     fn count_shards(&self) -> Option<Value> {
         let map = &self.shared.shards.state().map;
         let replicas = |state| self.shared.metrics.shard_replicas.get_or_create(&[("state", state)]).get();
@@ -117,8 +119,10 @@ impl MemberHandle {
         links.collect()
     }
 
-    /// Counting may read the disk, so another thread does it, and only after a change. Shards
-    /// come and go without one.
+    /// The number of keys that this member holds, or the last count if a new one takes too long.
+    ///
+    /// Counting may read the disk, so another thread does it, and only if the revision has changed.
+    /// In a divided keyspace it always counts, because shards come and go without a new revision.
     async fn keys_or_last_count(&self) -> Option<i64> {
         let question = &self.shared.inspection.keys;
         if let Some(KeyCount { keys, revision }) = question.last().flatten()
@@ -134,7 +138,7 @@ impl MemberHandle {
                 let keys = held.count_keys().ok()?;
                 Some(KeyCount { keys, revision: held.view.revision() })
             };
-            // Without an answer the question would stay open for good.
+            // Even a panic must give an answer, or no further count would ever begin.
             shared.inspection.keys.answer(background::catch_panic(count).ok().flatten());
         };
         let begin_count = || {

@@ -21,14 +21,16 @@ use crate::proto::summary::{FullSummaryResponse, SCRUBBING};
 
 /// How long a request for a report waits for the end of its pass.
 const REPORT_PATIENCE: Duration = Duration::from_secs(1);
-/// How long a new voter waits for the scrub. etcdctl gives up after five seconds.
+/// How long a request to add a second voter waits for the scrub. etcdctl gives up after five
+/// seconds.
 const VOTER_PATIENCE: Duration = Duration::from_secs(3);
-/// How long the result of that scrub waits for the next attempt.
+/// How long the result of that scrub still counts for a further attempt.
 const VOTER_SCRUB_AGE_MAX: Duration = Duration::from_secs(300);
 
 impl MemberHandle {
-    /// Fails unless this member has just read its whole store, and knows of no damage. A damaged
-    /// member sends no snapshot, and with a second voter it cannot even commit the cure alone.
+    /// Fails unless this member, the only voter, has just read its whole store and knows of no
+    /// damage. A damaged member sends no snapshot, so a second voter would never catch up. Without
+    /// that voter, not even the changes that get rid of the damage could be committed.
     pub(super) async fn scrub_for_second_voter(&self) -> Result<(), RequestError> {
         let scrubs = &self.shared.scrubs;
         let number = scrubs.request_for_voter(VOTER_SCRUB_AGE_MAX);
@@ -45,7 +47,7 @@ impl MemberHandle {
         let Some(problem) = self.shared.known_damage().or(report.problems.into_iter().next()) else {
             return Ok(());
         };
-        // This result must not refuse an attempt after the cure.
+        // Once the damage is gone, this result must not refuse the next attempt.
         scrubs.forget_for_voter();
         Err(RequestError::Refused(format!(
             "synod: the only voter has damaged data, and cannot give a copy to a second one: {problem}. Compact \
@@ -69,6 +71,7 @@ impl MemberHandle {
         self.shared.alarms.facts().cluster().level.0.into()
     }
 
+    /// Reports on the pass `request.number` of the scrubber. The number 0 requests a new pass.
     async fn report_on_pass(&self, request: PassRequest) -> Result<PassResponse, RequestError> {
         let scrubs = &self.shared.scrubs;
         let number = if request.number == 0 { scrubs.request(Scope::AllFiles) } else { request.number };

@@ -31,7 +31,9 @@ use crate::member_api::{Consistency, RangeView, Read, RequestError};
 /// No read is passed to the replica while this many clients wait.
 const WAITING_CLIENTS_MAX: usize = 50_000;
 
-/// Counts a large read until it is dropped.
+/// Counts a read of more than single keys until it is dropped. While there is one, the core does
+/// less of the replica's work on its own thread, because a small answer of a peer may continue that
+/// read.
 struct LargeRead<'s>(&'s AtomicUsize);
 
 impl<'s> LargeRead<'s> {
@@ -67,12 +69,13 @@ impl MemberHandle {
     ) -> Result<Read<(Tally, TxnResponse)>, RequestError> {
         let Read { revision, response } = self.gather(Query::Txn(request.clone()), consistency).await?;
         let Answer::Txn(response) = response else { return Err(unexpected_reply()) };
+        // A transaction that only reads needs no keys of leases for its check.
         self.permit_now(|rights| rights.txn(&request, &|_| Vec::new()))?;
         Ok(Read { revision, response: (Tally::of_read(&request, &response), response) })
     }
 
-    /// The caller checks the permissions. With an access, the keys in ranges where the client has
-    /// it may be left out.
+    /// The keys of a lease in all shards. It checks no permissions. With an `access`, it may leave
+    /// out the keys to which the client has that access, since a check needs only the others.
     pub(crate) async fn gather_lease_keys(
         &self,
         lease: LeaseId,
@@ -90,6 +93,7 @@ impl MemberHandle {
         Ok(keys)
     }
 
+    /// Checks the caller's permissions with the users and roles of the newest view.
     pub(crate) fn permit_now(
         &self,
         check: impl FnOnce(Rights<'_>) -> Result<(), AuthError>,
@@ -99,7 +103,8 @@ impl MemberHandle {
 
     async fn gather(&self, query: Query, consistency: Consistency) -> Result<Read<Answer>, RequestError> {
         if consistency == Consistency::Serializable {
-            // The connection polls such a read once, and begins it anew if it has to wait.
+            // The connection polls such a read once, and begins it anew if it has to wait. So this
+            // first poll must not give the replica a job.
             tokio::task::yield_now().await;
         }
         self.read_at_replica(|id| Job::Read { id, query, consistency }).await
@@ -115,6 +120,7 @@ impl MemberHandle {
         }
     }
 
+    /// Gives the replica the job that `job` makes for a new id, and waits for its reply.
     pub(crate) async fn ask_replica(
         &self,
         job: impl FnOnce(RequestId) -> Job,
@@ -129,7 +135,8 @@ impl MemberHandle {
         let is_large = !apply::is_quick(std::slice::from_ref(&job), false);
         let _large = if is_large { Some(LargeRead::new(&shared.shards.large_reads)) } else { None };
         shared.clients.register([(id, Waiter::Once(waiter))]);
-        // Only the core gives jobs to the replica, so that it never finds a slow one in the queue.
+        // Only the core gives jobs to the replica. It may run quick ones on its own thread, and
+        // must not find a slow one in the queue then.
         if let Some(input) = shared.batcher.add(CoreInput::Work(job))
             && !shared.submit([input])
         {
@@ -158,7 +165,9 @@ impl GatheredRange {
         call: Call<Arc<Shared>>,
     ) -> Result<GatheredRange, RequestError> {
         if consistency == Consistency::Serializable && handle.shared.raft_status().leader.is_none() {
-            // The others may never get as far as this member. The replica knows where they are.
+            // Without a leader, the members that hold the keys may never reach this member's
+            // revision. A read of no keys returns the revision at which the replica would read from
+            // them.
             let nothing = RangeRequest { count_only: true, ..RangeRequest::default() };
             let read = handle.read_at_replica(|id| Job::read_page(id, &nothing, consistency)).await?;
             revision = revision.min(read.revision);
@@ -182,6 +191,7 @@ impl GatheredRange {
         match self.handle.read_at_replica(|id| job(id, request)).await {
             Ok(Read { response: Answer::Range(response), .. }) => Ok(response),
             Ok(_) => Err(unexpected_reply()),
+            // The client has named no revision, so it should simply try again.
             Err(RequestError::Store(StoreError::Compacted { .. })) if requested <= 0 => {
                 shards(ShardError::Outrun)
             }

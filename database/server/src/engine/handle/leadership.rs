@@ -1,5 +1,6 @@
 //! Hands leadership to another member when this one stops. The node's
-//! [detector](synod_database::detector) chooses the successor, and decides in all other cases.
+//! [detector](synod_database::detector) chooses the successor, and decides about all other
+//! handovers by itself.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ impl MemberHandle {
         self.shared.raft_status().role == raft::Role::Leader
     }
 
-    /// Waits until a successor leads, or [`HANDOVER_TIMEOUT`] is over: then the others elect one.
+    /// Hands leadership to a successor, if there is one, and waits until that leads. If
+    /// [`HANDOVER_TIMEOUT`] is over first, the others elect a leader after the stop.
     pub(crate) async fn hand_over(&self) {
         let handover = async {
             let (answer, successor) = oneshot::channel();

@@ -1,8 +1,8 @@
 //! Lists the leases and the keys of one, and checks who may see or renew them.
 //!
-//! In etcd's order the lease that expires first comes first. Only the leader knows the deadlines.
-//! Other members, where etcd has no order at all, list the leases by their time to live. So does
-//! the leader if there are very many.
+//! etcd lists first the lease that expires first. Only the leader knows the deadlines. Other
+//! members, where etcd has no order at all, list the leases by their time to live. So does the
+//! leader if there are very many.
 
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,15 +20,19 @@ use crate::member_api::{Consistency, LeaseTimeToLive, RequestError};
 
 /// The most leases that are ordered by their deadlines. The core answers this many in one step.
 const BY_DEADLINE_MAX: usize = 1_000;
-/// How long renewals are checked against this member's own keys only, in election timeouts.
+/// After a check of all keys has failed to finish, renewals are checked against this member's own
+/// keys only. This is how long that lasts, in election timeouts.
 const OWN_KEYS_ELECTIONS: u32 = 10;
 
 impl MemberHandle {
+    /// Renews a lease in this cluster, and returns its time to live in seconds; `None` if there is
+    /// no such lease.
     pub(super) async fn renew_here(&self, id: LeaseId) -> Result<Option<i64>, RequestError> {
         let time = self.lease(Command::LeaseRenew(id)).await?;
         Ok(time.map(|time| time.granted.as_secs() as i64))
     }
 
+    /// A lease's times in this cluster, and its keys if `keys` is set; `None` if it does not exist.
     pub(super) async fn time_to_live_here(
         &self,
         id: LeaseId,
@@ -70,9 +74,9 @@ impl MemberHandle {
     /// Fails unless the caller may write all keys of a lease.
     ///
     /// A lease must not expire because this member's disk hangs, or because a shard is down that
-    /// may have none of its keys. So if the check takes longer than an election timeout, only this
-    /// member's keys and users count. That stays so for a while, because the renewals of a stream
-    /// wait for each other.
+    /// may have none of its keys. So if the check takes longer than an election timeout, or a shard
+    /// fails it, only this member's keys and users count. That stays so for a while, because the
+    /// renewals of a stream wait for each other.
     pub(crate) async fn permit_renewal(&self, id: LeaseId) -> Result<(), RequestError> {
         let own_until = || self.shared.own_lease_keys_until.lock().unwrap_or_else(PoisonError::into_inner);
         let all_keys = async {
@@ -80,6 +84,7 @@ impl MemberHandle {
             self.permit_lease(id, Access::Write).await
         };
         let own_keys = async { self.permit_own_keys(self.shared.view()?, id, Access::Write).await };
+        // During a move without a usable copy, this member's own keys say nothing.
         if self.shared.moving.lacks_copy() {
             return all_keys.await;
         }
@@ -105,6 +110,7 @@ impl MemberHandle {
 
     /// Fails unless the caller has this access to the keys of a lease in all shards.
     async fn permit_lease(&self, id: LeaseId, access: Access) -> Result<(), RequestError> {
+        // Whether this cluster has the lease's present keys. Otherwise the source is asked.
         let has_copy = !self.shared.moving.is_active() || self.wait_for_source().await?;
         let held = self.shared.held_view()?;
         let keys = if !has_copy {
@@ -137,7 +143,8 @@ impl MemberHandle {
             let seek = |from: &[u8]| view.first_lease_key(id, from);
             Ok(users.rights(&caller).map(|rights| rights.first_denied(access, seek)))
         });
-        // The caller may have no rights at all, and the search may fail in the store.
+        // There are three layers of errors: the read may fail, the caller may have no rights at
+        // all, and the search may fail in the store.
         let searched = search.await?.response?;
         let first_denied = searched?;
         if first_denied.is_some() { Err(AuthError::Denied.into()) } else { Ok(()) }
@@ -160,6 +167,7 @@ impl MemberHandle {
         Ok(read_view(self.shared.view()?, true, move |view| view.lease_keys(id)).await?.response)
     }
 
+    /// The leases of this cluster, if the caller may read all their keys.
     pub(crate) async fn list_leases(&self) -> Result<Vec<LeaseId>, RequestError> {
         let mut leases = self.read(Consistency::Linearizable, false, StoreView::leases).await?.response;
         self.check_fence()?;
@@ -176,8 +184,8 @@ impl MemberHandle {
         Ok(leases.into_iter().map(|(_, id)| id).collect())
     }
 
-    /// Requests all times in one batch, so that they refer to one moment. A lease that has ended
-    /// meanwhile has none.
+    /// The time that each lease has left; `None` for one that has ended meanwhile. They are
+    /// requested in one batch, so that they refer to one moment.
     async fn remaining_times(&self, ids: &[LeaseId]) -> Vec<Option<Duration>> {
         let replies = self.ask_all(ids.iter().copied().map(Command::LeaseTime).collect()).await;
         let remaining =
@@ -186,7 +194,7 @@ impl MemberHandle {
     }
 }
 
-/// A lease that does not exist has no keys.
+/// Replaces the error for a lease that does not exist by an empty list of keys.
 fn none_if_ended(keys: Result<Vec<Bytes>, RequestError>) -> Result<Vec<Bytes>, RequestError> {
     match keys {
         Err(RequestError::Store(StoreError::LeaseNotFound(_))) => Ok(Vec::new()),

@@ -1,4 +1,7 @@
 //! Describes the cluster's members, and changes them as clients request.
+//!
+//! The *list* of the members is replicated state. Raft's own configuration follows it a moment
+//! later.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,7 +20,7 @@ use crate::engine::state::members::Members;
 use crate::member_api::{Consistency, Member, MemberApi as _, RequestError};
 use crate::metrics::Metrics;
 
-/// How long a change of the members waits for consensus to have them, too.
+/// How long a change of the list waits for Raft's configuration to follow.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a member with a request to add another checks whether its links have come up.
 const CHECK_LINKS_EVERY: Duration = Duration::from_millis(20);
@@ -51,7 +54,8 @@ impl MemberHandle {
             return Ok(members);
         }
         self.carry_out(action).await?;
-        // A refused attempt leaves the scrub to the next. Clients poll until a learner is in sync.
+        // Only a successful change uses up the scrub. After a refusal the next attempt reuses it,
+        // because clients repeat a promotion until the learner is in sync.
         if adds_second_voter {
             self.shared.scrubs.forget_for_voter();
         }
@@ -79,7 +83,8 @@ impl MemberHandle {
         if damage.is_none() || members.len() > 1 {
             return Ok(());
         }
-        // After the cure, the result of a scrub from before it must not refuse the next attempt.
+        // Once the damage is gone, the result of a scrub from before it must not refuse the next
+        // attempt.
         self.shared.scrubs.forget_for_voter();
         Err(RequestError::Refused(
             "synod: the only member has damaged data, and cannot give a copy to a new one. Overwrite a lost \
@@ -115,15 +120,18 @@ impl MemberHandle {
             return Err(MembershipRefusal::TooManyLearners.into());
         }
 
-        // A member that is added may be needed for the majority before it is started.
+        // An addition does not wait, because the new member may be needed for the majority, and is
+        // started only afterwards.
         let waits = !matches!(action, MembershipAction::Add(..));
         let has_list = self.shared.members.state().list.is_some();
+        // A cluster has no list before its first change, which therefore names the founders.
         let founders = if has_list { BTreeMap::new() } else { self.config.listed() };
         let change = MembershipChange { founders, observed: Observed::default(), action };
         let caller = self.caller.clone();
         let mut reply =
             self.command(Command::Propose(Change::Membership(Some(caller.clone()), change.clone()))).await?;
-        // Older members cannot read a limit, so it is named only where it makes a difference.
+        // A plain change allows one learner. Older members cannot read a change with a higher
+        // limit, so that is proposed only after the plain one was refused.
         if learners_max > 1 && reply == Reply::Membership(Err(MembershipRefusal::TooManyLearners)) {
             reply = self
                 .command(Command::Propose(Change::FurtherLearner { caller, change, learners_max }))
@@ -153,6 +161,7 @@ impl MemberHandle {
     pub(super) fn measure_members(&self, metrics: &Metrics) {
         let state = self.shared.members.state();
         let hex = |id: u64| format!("{id:x}");
+        // The value of a series is 1 for a present member, and 0 for a former one.
         let present = state.all(&self.config).into_iter().map(|member| (member.id, 1));
         let removed = state.list.iter().flat_map(|list| list.removed.union(&list.lost)).map(|id| (id.0, 0));
         for (id, is_known) in present.chain(removed) {
@@ -166,8 +175,9 @@ impl MemberHandle {
         }
     }
 
-    /// Members without certificates can reach another one only at a URL without TLS. A member that
-    /// is alone may announce any URL for its next start.
+    /// Fails if the other members could not reach a member at its new peer URLs: without
+    /// certificates they need a URL without TLS. A member that is alone may announce any URL for
+    /// its next start.
     fn check_urls(&self, action: &MembershipAction) -> Result<(), RequestError> {
         let urls = match action {
             MembershipAction::Add(_, member) => &member.peer_urls,

@@ -1,8 +1,13 @@
-//! A member's side of the API: [`MemberApi`] on top of the core and the store.
+//! A member's side of the API: [`MemberApi`] on top of the *core*, the thread that steps the node,
+//! and the store.
 //!
 //! Changes go to the core. Reads wait for the core only if they must be linearizable, and are done
 //! by the caller, on the view of the store that was published last. If that view lacks some of
 //! their keys, the replica gathers the answer.
+//!
+//! During a move, another cluster (the *source*) may have to answer, and this cluster's keys are a
+//! *copy* of the source's. A method whose name ends with `_in_move` chooses between the two
+//! clusters. One that ends with `_here` acts in this cluster.
 
 mod alarms;
 mod auth;
@@ -119,7 +124,8 @@ impl MemberHandle {
         MemberHandle { caller: Caller::Nobody, auth: Arc::new(auth), ..self }
     }
 
-    /// Follows a request, unless the member itself has made it.
+    /// Begins the [`Call`] that measures and records a request. For a request of the member itself,
+    /// that does nothing.
     fn follow<S: Deref<Target = Shared>>(&self, shared: S, begin: impl FnOnce(S) -> Call<S>) -> Call<S> {
         if self.caller == Caller::Member {
             Call::ignored(shared)
@@ -130,6 +136,7 @@ impl MemberHandle {
 
     /// Resolves when the member answers linearizable reads, or has stopped.
     pub async fn ready(&self) {
+        // A reply is a refusal, so the read is tried again. Success is `ReadAllowed`.
         while let Some(ClientResponse::Reply(_)) = self.ask(read_index()).await {}
     }
 
@@ -149,9 +156,11 @@ impl MemberHandle {
             return Ok(());
         }
         if self.shared.recovery.is_recovering() {
-            // Its clients should go to another member at once.
+            // A recovery may take long, so the clients should go to another member at once.
             return Err(RequestError::NotJoined);
         }
+        // A successful read also shows that this member is up to date, unless it has lost its
+        // leader meanwhile. That would begin a new epoch.
         let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
             Some(ClientResponse::ReadAllowed) => {
@@ -176,7 +185,8 @@ impl MemberHandle {
         Ok(self.shared.view()?)
     }
 
-    /// The view for a client's read, if `check` permits it. An error ends the call.
+    /// The view for a client's read, if `check` finds that the caller's rights permit the read. An
+    /// error ends `call`.
     async fn view_for<S: Deref<Target = Shared>>(
         &self,
         call: &mut Call<S>,
@@ -196,7 +206,8 @@ impl MemberHandle {
         view.inspect_err(|error| call.end_read(Err(error)))
     }
 
-    /// Reads the store, where that needs no permission for keys.
+    /// Reads the store, where that needs no permission for keys. With `is_slow` another thread does
+    /// it.
     async fn read<T: Send + 'static>(
         &self,
         consistency: Consistency,
@@ -214,6 +225,7 @@ impl MemberApi for MemberHandle {
 
     fn position(&self) -> Position {
         let raft = self.shared.raft_status();
+        // Without a usable copy the source answers reads, so clients have seen its revisions.
         let at_source = if self.shared.moving.lacks_copy() { self.source().seen_revision() } else { 0 };
         Position {
             revision: self.shared.store.revision().max(at_source),
@@ -230,6 +242,7 @@ impl MemberApi for MemberHandle {
         let state = self.shared.moving.state.borrow();
         // A client may know the term of a new leader of etcd before the log does.
         let term = state.term.max(self.source().seen_term());
+        // Before the move's first phase, its state does not have the source's id.
         let cluster_id = if state.epoch > 0 { state.cluster_id } else { self.config.cluster_id };
         Some((cluster_id, term))
     }
@@ -297,6 +310,8 @@ impl MemberApi for MemberHandle {
     ) -> Result<Box<dyn RangeView>, RequestError> {
         self.shared.alarms.check_read()?;
         let asks_source = self.shared.moving.is_active() && consistency == Consistency::Linearizable;
+        // The copy has ceased to be usable since the caller checked `has_range_views`. A client
+        // tries again after this error.
         if asks_source && !self.wait_for_source().await? {
             return Err(RequestError::LeaderChanged);
         }
@@ -325,10 +340,12 @@ impl MemberApi for MemberHandle {
 
     fn watch_stream(&self) -> WatchStream {
         let stream = watches::open(&self.shared);
+        // A member whose keys are corrupt ends all streams, and so the new one too.
         if self.shared.alarms.facts().refuses_watches() {
             self.shared.clients.end_watches();
         }
-        // In this order, a stream that is opened while the copy becomes stale ends with the others.
+        // The stream is registered before this check. So if the copy becomes stale just after it,
+        // the stream ends with all others.
         if self.shared.moving.lacks_copy() { self.watch_at_source() } else { stream }
     }
 
@@ -390,6 +407,8 @@ impl MemberApi for MemberHandle {
     }
 
     async fn hash_kv(&self, revision: Revision) -> Result<HashKv, RequestError> {
+        // In etcd, the hash of a revision stays the same when history is compacted at that
+        // revision. So this member repeats the hash that it has answered before, if any.
         if revision == self.shared.store.compacted()
             && let Some(hash) = self.shared.hashes.before_compaction(revision)
         {
@@ -435,7 +454,7 @@ impl MemberApi for MemberHandle {
         let swept = self.compaction_finished(self.shared.store.compacted());
         let _ = tokio::time::timeout(SWEEP_TIME_MAX, swept).await;
 
-        // One after another: the second one finds little to do.
+        // Defragmentations run one after another. A second one then finds little to do.
         let permit = Arc::clone(&self.shared.store.defragmentation).acquire_owned().await;
         let permit = permit.map_err(|_| RequestError::Stopped)?;
         let metrics = Arc::clone(&self.shared.metrics);
@@ -452,6 +471,7 @@ impl MemberApi for MemberHandle {
         let store = &self.shared.store;
         metrics.engine_bytes.set(signed(store.views.size_bytes().max(store.space.files_bytes())));
         metrics.engine_live_bytes.set(signed(self.shared.store.views.live_bytes()));
+        // Format 4 keeps large values in files of their own.
         metrics.store_format.set(if self.shared.store.views.separates_values() { 4 } else { 3 });
         metrics.store_converting.set(i64::from(self.shared.store.views.is_converting()));
         metrics.auth_revision.set(signed(self.shared.auth.state().version().revision));
@@ -479,6 +499,7 @@ impl MemberApi for MemberHandle {
 
     fn record(&self, request: &RecordRequest) -> Result<Pieces, RequestError> {
         let words = Words::new(self.names(), request.values);
+        // A recording begins with the node's state, which only the core can add.
         let record_state = || {
             self.shared.core.enqueue([CoreInput::RecordState]);
         };
@@ -535,7 +556,8 @@ impl MemberApi for MemberHandle {
     }
 
     fn is_guarded(&self) -> bool {
-        // The order matters: the users are published before the member counts as caught up.
+        // A member that is new or behind cannot know whether authentication is enabled. The order
+        // matters: the users are published before the member counts as caught up.
         self.shared.members.is_new() || self.shared.freshness.may_be_behind() || self.shared.auth.is_guarded()
     }
 
@@ -624,7 +646,8 @@ impl MemberApi for MemberHandle {
                 self.wait_for_source().await?;
             }
         }
-        // The health of a member does not depend on the shards of others.
+        // Only keys that this member holds are read, so that its health does not depend on the
+        // shards of others.
         let held = self.shared.held_view()?;
         if let Some(range) = held.ranges().into_iter().next() {
             held.view.range(&RangeRequest { range, limit: 1, keys_only: true, ..Default::default() })?;
@@ -677,11 +700,13 @@ impl MemberApi for MemberHandle {
     }
 }
 
-/// The core answers it once the published view shows all that was acknowledged before.
+/// The command that asks for a linearizable read. The core answers it with `ReadAllowed` once the
+/// published view shows all that was acknowledged before.
 fn read_index() -> Command {
     Command::Read { query: Query::Revision, consistency: Consistency::Linearizable }
 }
 
+/// The error for a command that the node has refused.
 pub(crate) fn refused(refusal: Refusal) -> RequestError {
     match refusal {
         Refusal::TimedOut { leader_known: true } => RequestError::Timeout,

@@ -19,6 +19,7 @@ use crate::engine::background;
 use crate::engine::source::{Etcd, FileSpool, SavedFile};
 use crate::member_api::Consistency;
 
+/// A member as the [`Host`] of a move. That trait documents the methods.
 pub struct MoveHost<'h>(pub &'h MemberHandle);
 
 impl Host for MoveHost<'_> {
@@ -75,6 +76,7 @@ impl Host for MoveHost<'_> {
         let began = self.now();
         let confirmed = self.0.wait_for(Consistency::Linearizable).await;
         confirmed.map_err(|error| MoveError::Unavailable(error.to_string()))?;
+        // Reads may end out of order, so the later time stays. `None` is below any time.
         self.0.shared.moving.current_at.send_modify(|at| *at = Some(began).max(*at));
         Ok(())
     }
@@ -85,6 +87,8 @@ impl Host for MoveHost<'_> {
 
     async fn propose(&self, changes: Vec<Change>) -> Vec<Reply> {
         let replies = self.0.ask_all(changes.into_iter().map(Command::Propose).collect()).await;
+        // A reply is missing if the member has stopped. Its change then has an open outcome, as
+        // after a timeout.
         replies
             .into_iter()
             .map(|reply| reply.unwrap_or(Reply::Refused(Refusal::TimedOut { leader_known: false })))
@@ -100,9 +104,11 @@ impl Host for MoveHost<'_> {
             if is_standby {
                 return Ok(history_hash(&*view, revision)? == hash);
             }
+            // The hash that etcd would give for these keys.
             let own = etcd_hash(&*view, &MoveState::of(&*view)?.marks, revision, directory);
             let own = own.map_err(|error| failed(error.to_string()))?;
-            // The source may be another Synod.
+            // The source of a live migration may also be a Synod, which answers with its own kind
+            // of hash.
             Ok(own == hash || fold(view.hash_kv(revision)?.hash) == hash)
         };
         let compared = background::run("synod-hash", compare).await.ok().flatten();

@@ -1,6 +1,11 @@
 //! Serves clients and operators during a [move](synod_database::moving).
 //!
 //! The futures are boxed, so that they do not enlarge those of a cluster that is not moving.
+//!
+//! The other cluster is the *source*, and this cluster's keys are a *copy* of its keys. The
+//! functions of [`front`] choose the cluster that serves a request, and repeat it if the lead
+//! changes meanwhile. Some closures `at_source` return two layers of `Result` for that: an error of
+//! the outer one may cause another attempt, and the inner one is the client's answer.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +39,7 @@ impl MemberHandle {
         &self.shared.moving.source
     }
 
+    /// Makes a change in the cluster that leads.
     pub(super) fn propose_in_move(&self, operation: Operation, origin: IdOrigin) -> Answer<'_, Applied> {
         Box::pin(async move {
             // etcd would take a key that this cluster cannot repeat.
@@ -43,10 +49,13 @@ impl MemberHandle {
                 self.wait_for(Consistency::Linearizable).await?;
                 front::await_users(&MoveHost(self)).await?;
             }
+            // The check may need the keys of leases. A first run only finds out which, and these
+            // keys are fetched. `permit` is the real check.
             let mut attached = BTreeMap::new();
             for id in self.permit_change(&operation, &attached)? {
                 attached.insert(id, self.lease_keys_in_move(id).await?);
             }
+            // If the check needs further leases by now, the users have changed meanwhile.
             let permit = || {
                 let unchecked = self.permit_change(&operation, &attached)?;
                 if unchecked.is_empty() { Ok(()) } else { Err(AuthError::OldRevision.into()) }
@@ -55,6 +64,8 @@ impl MemberHandle {
             loop {
                 match front::change(&MoveHost(self), &operation, origin, permit).await? {
                     Some(Executed { revision, outcome }) => return Ok(Applied { revision, outcome }),
+                    // This cluster leads. If that ends before the change is applied, it is refused
+                    // with `Moving`, and the choice is made again.
                     None => match self.propose_here(operation.clone()).await {
                         Err(RequestError::Moving) => {}
                         result => return result,
@@ -64,8 +75,9 @@ impl MemberHandle {
         })
     }
 
-    /// The source gets the change from root, so this is its only check. Returns the leases whose
-    /// keys matter and are not in `attached`.
+    /// Checks the caller's rights for a change. The source gets it from root, so this is its only
+    /// check there. `attached` has the keys of some leases. Returns the other leases whose keys
+    /// matter, which the check has taken for empty.
     fn permit_change(
         &self,
         operation: &Operation,
@@ -90,7 +102,8 @@ impl MemberHandle {
         Box::pin(async move { front::ask(&MoveHost(self), at_source, || self.own_attached_keys(id)).await? })
     }
 
-    /// Before the first copy the users are not known, so every client would count as root.
+    /// Fails before the first copy of a move has begun. The source's users are not known then, so
+    /// every client would count as root.
     pub(super) fn check_users_are_known(&self) -> Result<(), RequestError> {
         if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
             return Err(MoveError::NotSent("the copy has not begun".to_owned()).into());
@@ -98,7 +111,9 @@ impl MemberHandle {
         Ok(())
     }
 
-    /// Waits until the own store is as fresh as `consistency` demands, or reads the source instead.
+    /// Prepares a read that `check` must permit. Returns the source's answer if that has to serve
+    /// it. With `None`, this member's store is as fresh as `consistency` demands, and the caller
+    /// reads that.
     pub(super) fn read_in_move<'a, T: Send + 'a>(
         &'a self,
         consistency: Consistency,
@@ -109,7 +124,8 @@ impl MemberHandle {
             if consistency == Consistency::Serializable && !self.shared.moving.lacks_copy() {
                 return Ok(None);
             }
-            // The first check spares the source, and the second one has the newest users.
+            // The first check spares the source forbidden reads, and the second one has the newest
+            // users.
             if self.shared.moving.lacks_copy() {
                 self.permit_now(&check)?;
             }
@@ -136,7 +152,9 @@ impl MemberHandle {
         Ok(())
     }
 
-    /// The last whole state of a copy that does not follow, if the source cannot show a later one.
+    /// The last complete state of a copy that no longer follows, if the source cannot show a later
+    /// one because it is unreachable or has another history. Otherwise `None`, and also if this
+    /// member has no view of that state.
     pub(super) fn last_copy_of_source(&self) -> Result<Option<Arc<StoreView>>, RequestError> {
         let moving = &self.shared.moving;
         if !moving.lacks_copy() {
@@ -148,12 +166,14 @@ impl MemberHandle {
         if !state.may_lead_while_stale() || has_source() {
             return Ok(None);
         }
+        // While the store is being filled with a new copy, only the view that was saved before has
+        // the old one.
         let is_saved_copy = |saved: &Arc<StoreView>| state.saved_revision() == Some(saved.revision());
         Ok(if state.is_whole() { Some(view) } else { moving.saved_copy.view().filter(is_saved_copy) })
     }
 
     /// The view for a serializable read at a standby that waits for a new copy, and has lost its
-    /// primary.
+    /// primary; `None` in all other cases.
     pub(super) fn last_copy_for(
         &self,
         consistency: Consistency,
@@ -167,11 +187,14 @@ impl MemberHandle {
         Ok(Some(view))
     }
 
+    /// A watch stream that the source serves. It ends when the copy can be read again, and its
+    /// client then resumes it.
     pub(super) fn watch_at_source(&self) -> WatchStream {
         let handle = self.clone();
         let mut state = self.shared.moving.state.subscribe();
         let (stream, relay) = source::pass_on(async move { handle.source().current_member().await });
-        // Before the first copy the users are not known, so no watch can be permitted.
+        // Before the first copy the users are not known, so no watch can be permitted. Then `relay`
+        // is dropped, which ends the stream at once.
         if state.borrow().phase.passes_reads_on() {
             tokio::spawn(async move {
                 tokio::select! {
@@ -220,12 +243,15 @@ impl MemberHandle {
         let before = shared.store.revision();
         if shared.moving.is_active() {
             let theirs = self.source().revision().await.map_err(|error| error.to_string());
+            // The leading cluster's revision is always the one that was read first. So changes
+            // during the measurement do not count as lag.
             let lag = match theirs {
                 Ok(theirs) if shared.moving.phase().at_rest() == Phase::Leading => {
                     self.check_not_ahead(theirs).await.map(|()| (before - theirs).max(0))
                 }
                 theirs => theirs.map(|theirs| (theirs - shared.store.revision()).max(0)),
             };
+            // The metric is -1 if the lag is not known.
             shared.metrics.move_lag.set(*lag.as_ref().unwrap_or(&-1));
             let _ = shared.moving.lag.send_replace(Some(lag));
         }
@@ -244,7 +270,8 @@ impl MemberHandle {
         Ok(())
     }
 
-    /// `None` if there has never been a move.
+    /// The state of the move in JSON, for `synod move status` and the pages; `None` if there has
+    /// never been a move.
     pub(super) fn describe_move(&self) -> Option<Value> {
         let moving = &self.shared.moving;
         let host = MoveHost(self);
@@ -303,6 +330,7 @@ impl MemberHandle {
 impl MoveApi for MemberHandle {
     fn steer(&self, order: Option<OrderRequest>, with_clients: bool) -> Answer<'_, String> {
         Box::pin(async move {
+            // An operator can also fence a cluster that has never been in a move.
             if order.as_ref().is_some_and(|order| order.phase == FENCE) {
                 orders::fence(&MoveHost(self)).await?;
                 return Ok(self.describe_move().unwrap_or_default().to_string());
@@ -318,6 +346,8 @@ impl MoveApi for MemberHandle {
 
             let with_clients = with_clients && self.shared.moving.is_active() && !self.source().is_standby();
             let clients = if with_clients { Some(self.source().other_clients().await) } else { None };
+            // The description should be current, but must also come without a leader or a source.
+            // `is_current` tells the client whether the read index has succeeded.
             let read_index =
                 tokio::time::timeout(self.config.election, self.wait_for(Consistency::Linearizable));
             let lag = tokio::time::timeout(self.config.election, self.measure_lag());

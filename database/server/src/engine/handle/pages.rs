@@ -22,24 +22,31 @@ use crate::member_api::RequestError;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// It waits this long while a replica answers, but has yet to write out a large deletion.
 const DELETION_PATIENCE: Duration = Duration::from_secs(300);
+/// The approximate size of a page from an undivided store.
 const PAGE_BYTES: usize = 2 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// The pages of all shards, encoded and decoded. It blocks, so it needs a thread of its own.
+/// A reader of the pages of all shards, each of which it returns both encoded and decoded. It
+/// blocks, so it needs a thread of its own.
 pub(crate) struct Pages {
     handle: MemberHandle,
+    /// Lets this thread wait for the replica's replies.
     runtime: Runtime,
+    /// The spans and cursors that are still to be fetched.
     order: PageOrder,
     /// The keys that are left out.
     lost: SpanSet,
+    /// The revision from which the pages need the history.
     compacted: Revision,
+    /// The last revision in the pages.
     revision: Revision,
     is_divided: bool,
-    /// Whether it fetches only changes.
+    /// Whether it fetches only changes, for a continuous backup.
     is_continuous: bool,
 }
 
 impl Pages {
+    /// The pages for a snapshot of a view, without the `lost` keys.
     pub fn new(handle: MemberHandle, view: &StoreView, lost: SpanSet) -> Result<Pages, RequestError> {
         let runtime = Builder::new_current_thread().build();
         let runtime =
@@ -62,7 +69,8 @@ impl Pages {
         Ok(Pages { order, compacted: after + 1, is_continuous: true, ..pages })
     }
 
-    /// Ends with the revision that is under way after the last `page`, and returns it.
+    /// Makes the pages end with the revision that is under way after `page`, the last one fetched.
+    /// Returns that revision.
     pub fn end_soon(&mut self, page: &CopyPage) -> Revision {
         self.revision = self.revision.min(page.next.oldest_needed());
         self.order.end_with(self.revision);
@@ -79,6 +87,8 @@ impl Pages {
                     self.order.advance(&page)?;
                     return Ok(Some((bytes, page)));
                 }
+                // A page does not advance past a large deletion until the store has written that
+                // out for each key. An empty arm leads to another attempt.
                 Ok(_) if began.elapsed() < DELETION_PATIENCE => {}
                 Err(error) if !self.is_divided => return Err(error),
                 Err(error) if is_passing(&error) && began.elapsed() < PATIENCE => {}
@@ -96,13 +106,17 @@ impl Pages {
         }
     }
 
+    /// One attempt at the page of `span` at `cursor`: from this member's store if the keyspace is
+    /// undivided, and otherwise through the replica.
     fn ask(&self, span: Span, cursor: CopyCursor) -> Result<(Bytes, CopyPage), RequestError> {
         let compacted = self.compacted;
         let until = self.revision;
         // A page ends where lost keys begin or end.
         let bytes = match self.lost.spans().iter().find(|lost| lost.overlaps(&span)) {
-            // A new view, because an old one would never see a large deletion written out.
+            // Each page takes a new view, because an old one would never see a large deletion
+            // written out.
             _ if !self.is_divided => self.whole_view()?.copy_page(&span, &cursor, until, PAGE_BYTES)?,
+            // The span begins with lost keys, for which an empty page stands.
             Some(lost) if lost.start <= span.start => {
                 CopyPage::empty(&span.intersection(lost), &cursor, until)
             }
@@ -119,6 +133,7 @@ impl Pages {
         Ok((bytes, page))
     }
 
+    /// The newest view, which must have all keys.
     fn whole_view(&self) -> Result<Arc<StoreView>, RequestError> {
         let view = self.handle.shared.view()?;
         // The keyspace has just been divided, so the caller has to begin again.

@@ -1,4 +1,4 @@
-//! Answers a standby, and refuses clients while that has fenced this cluster.
+//! The part of a primary: it answers its standby, and refuses clients while this cluster is fenced.
 
 use synod_database::move_state::Phase;
 use synod_database::moving::{Exchange, FENCED, Host as _, MoveError, Primary};
@@ -17,13 +17,16 @@ fn fenced() -> RequestError {
 }
 
 impl MemberHandle {
-    /// A linearizable read checks this after its read index, and before it takes its view.
+    /// Fails while this cluster is fenced. A linearizable read checks this after its read index, so
+    /// that it sees every fence that was committed before it, and before it takes its view.
     pub(super) fn check_fence(&self) -> Result<(), RequestError> {
         if self.shared.moving.is_fenced() { Err(fenced()) } else { Ok(()) }
     }
 
+    /// The error for a command that the node has refused.
     pub(super) fn error_for(&self, refusal: Refusal) -> RequestError {
-        // The fence may be gone again by now.
+        // Outside of a move, this refusal stands for a fence. `is_fenced` is not asked, because the
+        // fence may be gone again by now.
         if refusal == Refusal::Moving && !self.shared.moving.is_active() {
             fenced()
         } else {
@@ -31,10 +34,12 @@ impl MemberHandle {
         }
     }
 
+    /// Proposes the steps of a standby's request, such as a fence, and then answers its questions.
     pub(super) async fn answer_standby(&self, request: Exchange) -> Result<Primary, RequestError> {
         self.shared.alarms.check_read()?;
         if self.shared.moving.is_active() && self.shared.moving.phase() == Phase::Idle {
-            // A new standby at a lost primary's address must not get the fence of that one.
+            // This cluster is about to become a standby itself, perhaps at the address of a lost
+            // primary. It must not get the fence that is meant for that primary.
             return Err(
                 MoveError::Obstacle("the primary is about to follow another cluster".to_owned()).into()
             );
@@ -52,7 +57,9 @@ impl MemberHandle {
             return Ok(request.answer(&*self.shared.view()?)?);
         }
 
-        // The standby is often the first to read the history that is kept for it.
+        // The standby is often the first to read the history that is kept for it, and so to meet
+        // damage there. The answer waits for a repair. If none comes, it leaves the history out,
+        // and the standby has to copy anew.
         let mut wait = RepairWait::default();
         loop {
             let answer = self.answer_in_background(&request, Exchange::answer_unless_damaged).await;
@@ -66,6 +73,8 @@ impl MemberHandle {
         }
     }
 
+    /// Runs `answer` on the newest view, on a thread of its own, because a hash or a page of
+    /// history takes long.
     async fn answer_in_background(
         &self,
         request: &Exchange,

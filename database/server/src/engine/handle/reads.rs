@@ -30,10 +30,13 @@ impl MemberHandle {
             {
                 return Ok(read);
             }
+            // `read_in_move` has waited until this member's store is fresh enough.
             consistency = Consistency::Serializable;
         }
 
         let mut call = self.follow(&*self.shared, |shared| Call::range(shared, &request.range, consistency));
+        // A read that is not pageable visits every key of its range. If it is slow, it is reported
+        // with the number of those keys, and not of the keys that it returns.
         let visits_all = !request.is_pageable();
         let mut wait = RepairWait::default();
         self.shared.metrics.ranges.inc();
@@ -77,6 +80,7 @@ impl MemberHandle {
             {
                 return Ok(read);
             }
+            // `read_in_move` has waited until this member's store is fresh enough.
             consistency = Consistency::Serializable;
         }
 
@@ -84,7 +88,7 @@ impl MemberHandle {
         let request = Arc::new(request);
         let mut wait = RepairWait::default();
         let read = loop {
-            // It attaches nothing to leases.
+            // A transaction that only reads needs no keys of leases for its check.
             let HeldView { view, held } =
                 self.view_for(&mut call, consistency, |rights| rights.txn(&request, &|_| Vec::new())).await?;
             if held.is_some_and(|held| !query::is_within(&request, &held)) {
@@ -124,7 +128,7 @@ pub(crate) async fn read_view<T: Send + 'static>(
     Ok(Read { revision, response: response? })
 }
 
-/// Whether it may visit many keys, however few it returns.
+/// Whether a read may visit many keys, however few it returns.
 fn is_slow_range(request: &RangeRequest) -> bool {
     // Sorting and filtering visit every key in the range, and a count at an old revision may.
     let visits_all = !request.is_pageable() || request.revision > 0;

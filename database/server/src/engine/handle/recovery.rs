@@ -1,4 +1,7 @@
-//! What the owner and the operator of a member are told about lost data.
+//! What a member says about lost data, to the code that has started it and to its operator.
+//!
+//! A *standing* is what a member tells its peers about itself: whether it has all its data, and
+//! where its log ends. Without a leader, the advice for the operator comes from all standings.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +15,8 @@ use crate::engine::state::recovery::{Heard, RECOVERING};
 /// A peer without a link counts as heard for this long after its greeting. A diverged member has no
 /// links, and greets at each attempt to connect.
 const HEARD_FOR: Duration = Duration::from_secs(10);
-/// What a diverged member says besides. It may wait for ever if no peer knows of its loss any more.
+/// What a diverged member adds to [`RECOVERING`]. It may wait for ever if no peer knows of its loss
+/// any more.
 const DIVERGED: &str = "this member has committed entries since its loss, and waits for a peer that has a leader. If \
     the others have one and this does not end, keep its directory, which has the only copy of those entries, and start \
     it on an empty one";
@@ -52,7 +56,8 @@ impl MemberHandle {
         advised_member(&self.standings_without_leader()?)
     }
 
-    /// The standings of this member and of those that it hears; `None` while it knows a leader.
+    /// The standings of this member and of those that it hears; `None` while it knows a leader. A
+    /// peer of a version without standings has `None` for its own.
     fn standings_without_leader(&self) -> Option<BTreeMap<NodeId, Option<Standing>>> {
         let shared = &self.shared;
         let transport = self.transport.upgrade()?;

@@ -25,12 +25,13 @@ use crate::text::shorten;
 const COUNTED_WITHIN: Duration = Duration::from_secs(2);
 /// The characters of a shard's first key that the pages get.
 const KEY_CHARACTERS_MAX: usize = 96;
-/// The rates come from a sample of the newest revisions.
+/// The rates of changes come from a sample of at most this many of the newest revisions.
 const SAMPLE_REVISIONS_MAX: Revision = 5_000;
 const SAMPLE_LIMITS: HistoryLimits =
     HistoryLimits { events_max: 10_000, bytes_max: 16 << 20, changes_max: 10_000 };
 
 impl MemberHandle {
+    /// The shard map, with the sizes and rates of the shards that this member holds.
     pub(crate) async fn describe_shards(
         &self,
         request: pb::ListRequest,
@@ -46,6 +47,8 @@ impl MemberHandle {
         let state = shared.shards.state();
         let all: BTreeSet<NodeId> = self.names().into_iter().map(|(id, _)| NodeId(id)).collect();
         let links = self.transport.upgrade().map(|transport| transport.links()).unwrap_or_default();
+        // The replica tracks which members are in touch only in a divided keyspace. Before that, a
+        // working link counts.
         let is_in_touch = |id: &&NodeId| {
             let is_linked = || links.get(&id.0).is_some_and(|link| link.up);
             let is_heard = if state.map.is_divided() { state.in_touch.contains(id) } else { is_linked() };
@@ -97,7 +100,7 @@ impl MemberHandle {
         Ok(measured.await?.response)
     }
 
-    /// The bytes of each shard in this store, if they are known without a census.
+    /// The bytes of each shard in this store, if they are known without reading all keys.
     async fn counted_bytes(&self, map: &ShardMap) -> Option<Vec<u64>> {
         if !map.is_divided() {
             return (map.shards.len() == 1).then(|| vec![self.shared.store.size_bytes()]);
@@ -105,6 +108,7 @@ impl MemberHandle {
         let mut states = self.shared.shards.state.subscribe();
         let counted = states.wait_for(|state| state.map.planned >= map.planned && state.bytes.is_some());
         let Ok(Ok(state)) = tokio::time::timeout(COUNTED_WITHIN, counted).await else { return None };
+        // The replica may have a later map by now. Its counts fit only if the boundaries are equal.
         let is_alike = state.map.iter().map(|(span, _)| span).eq(map.iter().map(|(span, _)| span));
         if is_alike { state.bytes.clone() } else { None }
     }
@@ -123,6 +127,7 @@ impl MemberHandle {
         Ok(read_view(held.view, true, move |view| read(view, &span)).await?.response)
     }
 
+    /// Sets the mode of the planner if one is given, and returns the mode.
     pub(crate) async fn use_auto_mode(&self, new: Option<AutoMode>) -> Result<AutoMode, RequestError> {
         if let Some(mode) = new {
             return self.propose_shards(ShardChange::Auto(mode)).await.map(|()| mode);
@@ -131,6 +136,8 @@ impl MemberHandle {
         Ok(self.shared.shards.state().auto)
     }
 
+    /// Gives up a shard, if the order refers to the present plan and no member in touch holds the
+    /// shard.
     pub(crate) async fn propose_abandonment(&self, order: Abandonment) -> Result<(), RequestError> {
         self.wait_for(Consistency::Linearizable).await?;
         let state = self.shared.shards.state();
@@ -142,6 +149,8 @@ impl MemberHandle {
         self.propose_shards(ShardChange::Abandon(order)).await
     }
 
+    /// This member's view of the replicas and of the planner, for its summary; `None` while the
+    /// keyspace is whole.
     pub(crate) fn describe_outlook(&self) -> Option<Outlook> {
         let state = self.shared.shards.state();
         if !state.map.is_divided() {
@@ -153,7 +162,8 @@ impl MemberHandle {
             outlook.next_step_seconds = wait.as_secs();
         }
         outlook.auto = state.auto.to_string();
-        // Any client gets this answer.
+        // Any client gets this answer. So with authentication, it names no keys and no absent
+        // zones.
         if self.shared.auth.state().version().enabled {
             for obstacle in &mut outlook.obstacles {
                 obstacle.key.clear();
@@ -186,6 +196,7 @@ impl MemberHandle {
         Some(json!({ "auto": state.auto.to_string(), "shards": shards.collect::<Value>() }))
     }
 
+    /// A function that gives a member's name, or its id in hexadecimal if it is unknown.
     fn namer(&self) -> impl Fn(NodeId) -> String {
         let names = self.names();
         move |id| match names.iter().find(|(known, _)| *known == id.0) {
@@ -211,7 +222,8 @@ impl MemberHandle {
 /// The progress of a shard that this member shall hold, and lacks.
 fn describe_copy(state: &ShardsState, map: &ShardMap, rank: usize) -> pb::Copy {
     let shard: &Shard = &map.shards[rank];
-    // The store's count is in the unit of the shard's size, and survives a restart.
+    // The store's count is preferred to the copy's own, because it is in the unit of the shard's
+    // size, and survives a restart.
     let counted = match &state.bytes {
         Some(bytes) if state.map.planned == map.planned => Some(bytes[rank]),
         _ => None,
@@ -230,8 +242,9 @@ fn describe_copy(state: &ShardsState, map: &ShardMap, rank: usize) -> pb::Copy {
     }
 }
 
-/// Adds the figures of the held shards. `bytes` are those that are known, and `past` is a recent
-/// time with its revision.
+/// Adds the number of keys, the bytes and the rate of changes to each held shard. `bytes` has the
+/// size of each shard; with `None` they are counted here. `past` is a recent time with the revision
+/// at that time; without it there are no rates.
 fn measure(
     held: &HeldView,
     map: &ShardMap,
@@ -253,12 +266,13 @@ fn measure(
         shard.bytes = bytes[rank];
     }
 
-    // The history shows the changes, so applying them has to count nothing.
+    // The rates are taken from the history, so that applying changes need not count anything.
     let Some((since, revision)) = past else { return Ok(()) };
     let view = &held.view;
     let from = (revision + 1).max(view.revision() - SAMPLE_REVISIONS_MAX).max(view.compacted());
     let sample = view.history(&KeyRange::all(), from, false, SAMPLE_LIMITS)?;
     let revisions_per_second = (view.revision() - revision) as f64 / since.elapsed().as_secs_f64().max(1.0);
+    // Each event of the sample stands for this many changes per second.
     let weight = revisions_per_second / (sample.next_revision - from).max(1) as f64;
     for event in &sample.events {
         let shard = &mut shards[map.rank(&event.kv.key)];

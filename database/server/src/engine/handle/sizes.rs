@@ -17,7 +17,7 @@ use crate::engine::state::Shared;
 use crate::member_api::RequestError;
 use crate::proto::load::{Kind, SizesResponse, sizes_response};
 
-/// The rows of a count.
+/// The number of rows in the sample that a count keeps.
 const SAMPLE_ROWS: usize = 8_192;
 
 impl MemberHandle {
@@ -37,7 +37,8 @@ impl MemberHandle {
             }
         };
         let sizes = match question.last().filter(Sizes::is_fresh) {
-            // After a pause the last count may be days old.
+            // If the new count takes long, `ask` returns the last one. That is shown only if it is
+            // recent: after a pause it may be days old.
             None => question.ask(begin).await.filter(Sizes::is_recent),
             fresh => fresh,
         };
@@ -56,6 +57,7 @@ impl MemberHandle {
     }
 }
 
+/// Samples the bytes of all keys that this member holds, and of their history.
 fn count(shared: &Shared) -> Result<Count, StoreError> {
     let held = shared.held_view()?;
     let mut sample = Sample::new(SAMPLE_ROWS, 0);

@@ -39,7 +39,8 @@ pub fn hash_file(path: &Path, revision: Revision) -> Result<HashKv, RestoreError
 }
 
 impl MemberHandle {
-    /// `lost` has the plan and the ranks of the shards to leave out.
+    /// Begins a snapshot on a thread of its own, and returns its pieces. `lost` names the shards to
+    /// leave out: the plan of the shard map that the client has seen, and their ranks in that map.
     pub(super) fn begin_snapshot(
         &self,
         format: SnapshotFormat,
@@ -48,6 +49,7 @@ impl MemberHandle {
         self.shared.alarms.check_read()?;
         let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
+        // If a move has lost its source, the last complete copy is what can be saved.
         let view = match self.last_copy_of_source()? {
             Some(view) => view,
             None => {
@@ -72,7 +74,8 @@ impl MemberHandle {
                 metrics.rpc.streams().snapshot_responses.add(u64::from(is_taken));
                 is_taken
             };
-            // Without an error, the client would take the pieces so far for the whole snapshot.
+            // A panic has to become an error, or the client would take the pieces so far for the
+            // whole snapshot.
             let copied = background::catch_panic(|| {
                 let view = if is_whole { readable(&handle, view)? } else { Readable::Own(view) };
                 save(handle, view.view(), format, lost, write)?;
@@ -92,7 +95,9 @@ impl MemberHandle {
 
 /// A view that can be read to its end.
 enum Readable {
+    /// A view of the member's store.
     Own(Arc<StoreView>),
+    /// A separate copy of the sound keys of a damaged store.
     Salvaged(Box<Salvaged>),
 }
 
@@ -104,7 +109,8 @@ impl Readable {
         }
     }
 
-    /// Names the first parts that it lacks.
+    /// Fails with [`RequestError::LeftOut`] if the view lacks parts of the store. The error names
+    /// as many of them as fit.
     fn completeness(&self) -> Result<(), RequestError> {
         let left_out = match self {
             Readable::Salvaged(salvaged) if !salvaged.left_out.is_empty() => &salvaged.left_out,
@@ -124,8 +130,10 @@ impl Readable {
     }
 }
 
-/// Reads a view once, because a snapshot that has begun cannot take another one. After damage it
-/// waits for the repair. If there is none, it leaves out what is lost, and logs that.
+/// Finds a view that can be read to its end, by reading it once: a snapshot that has begun cannot
+/// change to another view. After damage it waits for the repair, and tries a new view. If the
+/// damage stays and this member has the only copy, it leaves out what is lost, and logs that. If
+/// other members have the keys too, it fails.
 fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable, RequestError> {
     let shared = &handle.shared;
     let began = Instant::now();
@@ -190,7 +198,8 @@ fn salvage(
         Err(error) => return Err(error.into()),
     };
     if salvaged.view().revision() > view.revision() {
-        // A standby or a backup would skip the change that takes this revision here.
+        // The salvaged copy has a revision that this store has not made yet. A standby or a backup
+        // that began with it would skip the change that gets this revision here.
         return Err(RequestError::Internal(format!(
             "{damage}. The newest revision is damaged: try again after the next change"
         )));

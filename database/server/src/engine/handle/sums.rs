@@ -2,8 +2,10 @@
 //!
 //! The hash of all keys comes from the sum of the hashes of their versions. So a member adds up its
 //! own shards, and asks a replica of each other shard for its sum at the same revisions. That takes
-//! as long as reading the shard, so threads of their own do it, not the replica. The questions are
-//! frames beside those of the node. A member that works on one says so once a second.
+//! as long as reading the shard, so threads of their own do it, not the replica. The questions and
+//! answers are frames of the transport that bypass the node. A member that works on a question says
+//! so once a second, with the answer `None`. Its last answer is `Some(Some(sum))`, or `Some(None)`
+//! if it cannot give the sum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,11 +28,12 @@ use crate::member_api::{Read, RequestError};
 
 /// How often a member says that it still works on a question.
 const WORKING_EVERY: Duration = Duration::from_secs(1);
-/// After this time without a word, or without the caller's entry, the next replica is asked.
+/// The next replica is asked after this time without an answer. A replica waits as long to apply
+/// the asking member's last entry.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How often a member checks whether it has applied the caller's entry.
+/// How often a replica checks whether it has applied that entry.
 const CHECK_APPLIED_EVERY: Duration = Duration::from_millis(5);
-/// The attempts at a hash. A compaction or a move during one may make it fail.
+/// The attempts at a hash. A compaction or a change of the shard map during one may make it fail.
 const ATTEMPTS_MAX: usize = 3;
 
 /// Answers the questions of other members, until this one stops.
@@ -92,17 +95,21 @@ impl MemberHandle {
         Err(ShardError::Unreachable.into())
     }
 
-    /// `None` if no replica of some shard gives its sum.
+    /// The sum for the keys that this member lacks; `None` if no replica of some shard gives its
+    /// part. Each round asks one member for each missing shard, and a member that fails is not
+    /// asked again.
     async fn sum_of_others(&self, map: &ShardMap, point: Point, mut lacked: SpanSet) -> Option<u64> {
         let mut total = 0_u64;
         // This member lacks the keys, so it is never asked.
         let mut failed = BTreeSet::from([NodeId(self.config.member_id)]);
         while !lacked.spans().is_empty() {
             let in_touch = &self.shared.shards.state().in_touch;
+            // For each member, the shards that it is asked for in this round.
             let mut spans: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for (span, shard) in map.iter().filter(|(span, _)| lacked.covers(span)) {
                 let candidates = shard.replicas.iter().chain(&shard.target).filter(|id| !failed.contains(id));
-                // First those in touch, then those that hold the shard, then the least asked.
+                // It prefers members in touch, then those that hold the shard, and then the one
+                // that is asked for the fewest shards. `false` and `None` sort first.
                 let load = |id: &&NodeId| {
                     (!in_touch.contains(id), !shard.replicas.contains(id), spans.get(id).map(Vec::len))
                 };
@@ -132,11 +139,13 @@ impl MemberHandle {
         Some(total)
     }
 
+    /// Asks one member for the sum of some keys; `None` if it refuses or falls silent.
     async fn ask_for_sum(&self, member: NodeId, point: Point, keys: SpanSet) -> Option<u64> {
         let id = synod_transport::random();
         let (caller, mut answers) = mpsc::channel(QUESTIONS_MAX);
         {
             let mut open = self.shared.shards.questions.open();
+            // A question stays in the table after its end, until the next one removes it here.
             open.retain(|_, caller| !caller.is_closed());
             open.insert(id, caller);
         }
@@ -151,6 +160,8 @@ impl MemberHandle {
         }
     }
 
+    /// The sum that a peer has asked for; `None` if this member cannot give it, as when it lacks
+    /// some of the keys or stays behind the peer.
     async fn sum_for_peer(&self, point: Point, keys: SpanSet) -> Option<u64> {
         self.shared.alarms.check_read().ok()?;
         let deadline = Instant::now() + PATIENCE;
@@ -175,6 +186,7 @@ impl MemberHandle {
     }
 }
 
+/// Adds up the hashes of the versions of some keys, on a thread of its own.
 async fn sum(held: HeldView, point: Point, keys: SpanSet) -> Result<u64, RequestError> {
     let add_up = move || {
         let sums = held.view.span_sums(keys.spans(), point.compacted, point.revision);

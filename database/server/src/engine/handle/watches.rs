@@ -18,9 +18,11 @@ use crate::engine::state::clients::Waiter;
 use crate::engine::state::inputs::{ClientCommand, CoreInput};
 use crate::member_api::{WatchControls, WatchStream};
 
-/// Outputs that are taken before they are reported to the replica.
+/// The number of taken outputs that are reported to the replica together. Each report allows it as
+/// many new ones.
 const TAKEN_STEP: u32 = STREAM_OUTPUTS_MAX / 4;
 
+/// Opens a stream without watches. It is closed when its controls are dropped.
 pub fn open(shared: &Arc<Shared>) -> WatchStream {
     let (sender, outputs) = mpsc::unbounded_channel();
     let stream = shared.next_own_id();
@@ -33,18 +35,20 @@ pub fn open(shared: &Arc<Shared>) -> WatchStream {
 struct Controls {
     shared: Arc<Shared>,
     stream: RequestId,
-    /// This stream's entry in the backlogs.
+    /// The count of the events that the connection has not taken yet.
     backlog: Arc<Backlog>,
-    /// Outputs that were taken since the last report to the replica.
+    /// The number of outputs that were taken since the last report to the replica.
     taken: u32,
 }
 
 impl Controls {
+    /// Returns `false` if the member has stopped.
     fn send(&self, command: Command) -> bool {
         self.shared.submit([CoreInput::Client(ClientCommand { command, waiter: None })])
     }
 
-    /// Counts an output as taken. The replica hears of several together, unless it `is_awaited`.
+    /// Counts an output as taken. The replica hears of several together, but at once if
+    /// `is_awaited`: then it has sent so many bytes that it may be waiting for the report.
     fn take(&mut self, is_awaited: bool) {
         self.taken += 1;
         if is_awaited || self.taken >= TAKEN_STEP {
