@@ -87,9 +87,9 @@ pub(super) struct TailBuffer {
     memory: AlignedBuffer,
     /// The offset of the buffer in the segment, a multiple of the block size.
     start: usize,
-    /// The number of bytes in use.
+    /// The number of bytes in use, from the beginning of the buffer.
     used: usize,
-    /// The number of bytes that have been written, at most `used`.
+    /// The number of bytes at its beginning that are already in the file, at most `used`.
     written: usize,
 }
 
@@ -153,6 +153,7 @@ impl TailBuffer {
         self.written = rest;
     }
 
+    /// Grows the buffer, if it has no room for `more` bytes after those in use.
     fn reserve(&mut self, more: usize) {
         let needed = self.used + more;
         if needed > self.memory.bytes().len() {

@@ -79,7 +79,8 @@ pub(super) fn read_start(file: &dyn File, bytes_max: usize) -> io::Result<Vec<u8
 /// Like [`read_start`], but replaces the content of `bytes`.
 pub(super) fn read_start_into(file: &dyn File, bytes_max: usize, bytes: &mut Vec<u8>) -> io::Result<()> {
     let size = file.size()?.min(bytes_max as u64) as usize;
-    // The system hands out zeroed pages. `resize` would write a whole segment once more.
+    // A new vector gets pages that the system has zeroed already, whereas `resize` would write the
+    // zeros of a whole segment itself.
     if bytes.len() < size {
         *bytes = vec![0; size];
     }
@@ -138,6 +139,7 @@ impl DiskDirectory {
         Ok(DiskDirectory { path: path.to_owned(), lock, direct })
     }
 
+    /// The options for opening a file to write, past the page cache if that works here.
     fn writing(&self) -> fs::OpenOptions {
         let mut options = fs::OpenOptions::new();
         options.write(true);
@@ -149,7 +151,8 @@ impl DiskDirectory {
 }
 
 impl Drop for DiskDirectory {
-    /// A child that another thread is starting has a copy of the handle, which would keep the lock.
+    /// Unlocks explicitly. A child process that another thread is starting has a copy of the
+    /// handle, which would keep the lock after this one is closed.
     fn drop(&mut self) {
         let _ = self.lock.unlock();
     }

@@ -6,8 +6,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// An error of the log. Only after [`LogError::TooLarge`] and [`LogError::NoSegment`] it is still
-/// usable.
+/// An error of the log. The log stays usable only after [`LogError::TooLarge`] and
+/// [`LogError::NoSegment`].
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// Another process, or another log of this process, holds the directory.
@@ -97,7 +97,7 @@ impl LogError {
         }
     }
 
-    /// Describes an I/O error when the log was opened.
+    /// A function for `map_err` that makes a [`LogError::Io`] about this operation.
     pub(super) fn io(operation: impl Into<String>) -> impl FnOnce(io::Error) -> LogError {
         let operation = operation.into();
         move |source| LogError::Io { operation, source }
@@ -131,7 +131,7 @@ pub(super) fn lacks_room(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Only a lack of room is mended by freeing space.
+/// The message of [`LogError::NoSegment`]. It advises to free space only if the disk is full.
 fn describe_no_segment(source: &io::Error) -> String {
     if lacks_room(source) {
         format!("no room for the next log segment: {source}; nothing was appended, free space and try again")

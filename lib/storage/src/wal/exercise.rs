@@ -11,7 +11,7 @@ use super::format::{
 use super::scan::{Records, scan};
 
 const SEGMENT_BYTES: usize = 2 * SEGMENT_BYTES_MIN;
-/// The bytes of the input below this one append a record.
+/// The bytes of the input below this one append a record, and the others a mark.
 const FIRST_MARK: u8 = 128;
 /// The byte of the input that ends the writing.
 const END_OF_WRITING: u8 = 255;
@@ -40,8 +40,10 @@ pub fn exercise_scanner(input: &[u8]) {
     );
 
     damage(&mut segment, &mut input);
+    // If the next byte is odd, the scan is told that a later segment continues the log.
     let continues_at =
         input.next().filter(|byte| byte & 1 == 1).map(|byte| header.first.after(u64::from(byte) / 8));
+    // The result does not matter, but decoding must not panic.
     let _ = SegmentHeader::decode(&segment);
     let Ok(found) = scan(&segment, &header, continues_at) else { return };
 
@@ -57,7 +59,7 @@ pub fn exercise_scanner(input: &[u8]) {
 }
 
 /// Writes the segment. A byte below 128 appends a record of that many bytes, another one a mark;
-/// 255 ends this part of the program.
+/// 255 ends this part of the program. Returns the segment and the payloads of its records.
 fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u8>, Vec<Vec<u8>>) {
     let framer = Framer::new(header.log_id, header.sequence);
     let mut segment = header.encode();
@@ -86,7 +88,7 @@ fn build(header: &SegmentHeader, input: &mut impl Iterator<Item = u8>) -> (Vec<u
     (segment, written)
 }
 
-/// Damages the segment. Each four bytes are an operation: set a byte, clear a sector, copy some
+/// Damages the segment. Each four bytes are an operation: set a byte, fill a sector, copy some
 /// bytes, or truncate the file.
 fn damage(segment: &mut Vec<u8>, input: &mut impl Iterator<Item = u8>) {
     for _ in 0..DAMAGES_MAX {

@@ -5,8 +5,8 @@
 //! describes the one that came last.
 //!
 //! It is overwritten in place, within one sector, so it needs no room on a full disk. The log does
-//! without it if it is missing or damaged. Earlier versions do not update it, so it may be too low
-//! at both ends.
+//! without it if it is missing or damaged. Earlier versions of the program do not update it, so it
+//! may be too low at both ends.
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, read_start, write_blocks};
@@ -23,7 +23,7 @@ const CONTENT_BYTES: usize = 16 + 8 + 8 + 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Extent {
     pub log_id: LogId,
-    /// The records of all earlier segments were forgotten.
+    /// The oldest segment of the log. The records of all earlier ones were forgotten.
     pub first: u64,
     /// The newest segment that was prepared. This is durable before the segment has its name.
     pub last: u64,
@@ -45,7 +45,7 @@ impl Extent {
     pub fn write(&self, directory: &dyn Directory) -> io::Result<()> {
         let file = match directory.open_to_write(EXTENT_NAME) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => directory.create(EXTENT_NAME)?,
-            // It is then as outdated as after an earlier version.
+            // The file then stays outdated, as after an earlier version of the program.
             Err(error) if is_unusable(&error) => return Ok(()),
             file => file?,
         };
@@ -77,6 +77,7 @@ impl Extent {
     }
 }
 
+/// Whether the file cannot be read or written any more, so that the log does without it.
 fn is_unusable(error: &io::Error) -> bool {
     is_bad_sector(error) || error.kind() == io::ErrorKind::PermissionDenied
 }

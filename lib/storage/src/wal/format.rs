@@ -146,6 +146,7 @@ fn decode_copy(segment: &[u8], at: usize) -> Result<SegmentHeader, HeaderDamage>
         first: RecordNumber(u64_at(copy, 40)),
         segment_bytes: u64_at(copy, 48),
     };
+    // The upper bound keeps the numbers of the segment's records from overflowing.
     let has_sane_first = (1..=u64::MAX / 2).contains(&header.first.0);
     let has_sane_size = (SEGMENT_BYTES_MIN as u64..=SEGMENT_BYTES_MAX as u64).contains(&header.segment_bytes);
     if has_sane_first && has_sane_size { Ok(header) } else { Err(HeaderDamage::Unreadable) }
@@ -234,7 +235,7 @@ pub enum FrameDamage {
 /// of the segment.
 #[derive(Clone, Debug)]
 pub struct Framer {
-    /// Has taken the id of the log and the sequence of the segment.
+    /// A hasher that has already taken the id of the log and the sequence of the segment.
     seed: crc32fast::Hasher,
     /// Cloning this is faster than creating a hasher, which detects the features of the processor.
     empty: crc32fast::Hasher,
@@ -311,10 +312,13 @@ impl Framer {
         })
     }
 
+    /// The frame header at `offset`, if it is valid.
     fn sound_header(&self, segment: &[u8], offset: usize) -> Option<FrameHeader> {
         self.parse(segment.get(offset..)?.first_chunk()?, offset, segment.len())
     }
 
+    /// Decodes a frame header for the place `offset` in a segment of `segment_bytes`; `None` if it
+    /// is not valid there.
     fn parse(
         &self,
         bytes: &[u8; FRAME_HEADER_BYTES],
@@ -325,6 +329,7 @@ impl Framer {
         let kind = FrameKind::from_code(word >> LENGTH_BITS)?;
         let length = (word & ((1 << LENGTH_BITS) - 1)) as usize;
         let fits = length <= RECORD_BYTES_MAX && offset + FRAME_HEADER_BYTES + length <= segment_bytes;
+        // The payload of a mark has a fixed length.
         let shaped = kind == FrameKind::Record || length == MARK_PAYLOAD_BYTES;
         if !fits || !shaped || u32_at(bytes, 12) != self.header_checksum(offset, bytes) {
             return None;
@@ -362,7 +367,8 @@ pub const fn frame_bytes(payload_bytes: usize) -> usize {
     (FRAME_HEADER_BYTES + payload_bytes).next_multiple_of(FRAME_ALIGNMENT_BYTES)
 }
 
-/// The bytes of frames that a segment of this size holds.
+/// The bytes of records' frames that a segment of this size holds, besides its header, a mark
+/// before the records and the reserve at its end.
 pub(super) const fn batch_bytes_max(segment_bytes: usize) -> usize {
     segment_bytes - DATA_OFFSET - MARK_FRAME_BYTES - END_RESERVE_BYTES
 }

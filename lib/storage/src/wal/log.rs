@@ -34,7 +34,7 @@ pub struct LogOptions {
     /// holds one in memory. Up to `spares_max + 2` of them are on disk beside those with records.
     /// Twice the size gave 3 % more throughput under full load.
     pub segment_bytes: usize,
-    /// The number of used segments that are kept for recycling.
+    /// The most used segments that are kept for recycling, as *spares*.
     pub spares_max: usize,
     /// Whether a thread prepares segments in advance. Otherwise they are prepared when they are
     /// needed, which is slower but deterministic.
@@ -76,9 +76,11 @@ const FREE_SPACE: &str = "; free space and start again: nothing that was acknowl
 pub struct Log {
     directory: Arc<dyn Directory>,
     options: LogOptions,
+    /// Prepares the next segment, and removes or recycles forgotten ones.
     pipeline: SegmentPipeline,
     /// All segments, oldest first; the last is the active one.
     segments: VecDeque<SegmentHeader>,
+    /// The file of the active segment.
     file: Box<dyn File>,
     framer: Framer,
     tail: TailBuffer,
@@ -92,8 +94,10 @@ pub struct Log {
     unsynced: bool,
     /// The first failure of a write or a sync. It is never cleared.
     failed: Option<Arc<str>>,
-    /// Shared with [`Recovered`] while it exists.
+    /// [`Recovered`] has a second reference while it exists. As long as it does, no segment is
+    /// removed.
     reading: Arc<()>,
+    /// The progress of the thread that prepares and removes segments.
     preparation: Arc<Progress>,
 }
 
@@ -104,7 +108,7 @@ pub struct CheckedLog {
     files: LogFiles,
     /// The number after the last record.
     next: RecordNumber,
-    /// Where the records of the last segment end.
+    /// The offset at which the valid frames of the last segment end.
     end: usize,
     reading: Arc<()>,
 }
@@ -158,6 +162,7 @@ impl Log {
             size.is_multiple_of(BLOCK_BYTES) && (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&size);
         assert!(usable, "a segment of {size} bytes is not whole blocks or out of the limits");
 
+        // The last segment of the existing log, with its file.
         let previous = match files.headers.last() {
             Some(header) => Some((*header, open_durable(&*directory, header.sequence)?)),
             None => None,
@@ -183,7 +188,8 @@ impl Log {
         })?;
 
         // From now on the new header says that the log continues behind the last record. The rest
-        // of the old segment is not needed.
+        // of the old segment is not needed. It is cut off, and a segment without records is retired
+        // as a whole.
         let mut segments: VecDeque<SegmentHeader> = files.headers.into();
         if let Some((old, old_file)) = previous {
             if old.first == next {
@@ -300,6 +306,7 @@ impl Log {
     pub fn settle(&mut self) -> Result<(), LogError> {
         self.sync()?;
         if self.marked_to < self.durable_to {
+            // Marks are added until one begins in a sector without records.
             let records_end = self.tail.end().next_multiple_of(SECTOR_BYTES);
             let mut mark_start = 0;
             while mark_start < records_end {
@@ -328,6 +335,7 @@ impl Log {
         if Arc::strong_count(&self.reading) > 1 {
             return Ok(());
         }
+        // A segment's records end where those of the next one begin.
         let mut sequences = Vec::new();
         while self.segments.get(1).is_some_and(|second| second.first <= before) {
             let oldest = self.segments.pop_front().expect("there are two segments");
@@ -393,16 +401,19 @@ impl Log {
         self.segments.back().expect("a log always has an active segment")
     }
 
-    /// Whether the active segment has room for frames of this size.
+    /// Whether the active segment has room for frames of this size. It allows for a mark before
+    /// them.
     fn fits(&self, bytes: usize) -> bool {
         self.tail.end() + MARK_FRAME_BYTES + bytes <= self.active().segment_bytes as usize - END_RESERVE_BYTES
     }
 
-    /// Whether the next append begins with a mark.
+    /// Whether the next append begins with a mark: it is the first since a write, and records have
+    /// become durable since the last mark (rule 2).
     fn owes_mark(&self) -> bool {
         self.tail.waiting_bytes() == 0 && self.marked_to < self.durable_to
     }
 
+    /// The bytes of the frames for these payloads. Fails if one of them or the batch is too large.
     fn batch_bytes<P: AsRef<[u8]>>(&self, payloads: &[P]) -> Result<usize, LogError> {
         let mut batch_bytes = 0;
         let bytes_max = self.options.record_bytes_max();
@@ -421,6 +432,7 @@ impl Log {
         Ok(batch_bytes)
     }
 
+    /// Buffers a mark, or the frame that closes the log, with the present `durable_to`.
     fn push_mark(&mut self, kind: FrameKind) {
         // A scan refuses a segment with a mark that is ahead of the records before it.
         assert!(
@@ -440,6 +452,7 @@ impl Log {
         self.tail.push_frame(&header, payload, frame_bytes(payload.len()));
     }
 
+    /// Writes the buffered frames to the file, without a sync.
     fn write(&mut self) -> Result<(), LogError> {
         if self.tail.waiting_bytes() == 0 {
             return Ok(());
@@ -566,8 +579,9 @@ fn create_pool(
     })
 }
 
-/// Finds the files that can become segments, and removes the others. Unused segments are renamed
-/// first, so that none remains between segments in use.
+/// Tidies the files that are not in use, and returns the names of those that are kept as spares. It
+/// removes the other spares, and sets aside the segments that are left over from a newer copy of
+/// the log. Unused segments are renamed first, so that none remains between segments in use.
 fn gather_spares(
     directory: &dyn Directory,
     options: &LogOptions,
@@ -578,7 +592,8 @@ fn gather_spares(
     }
     for sequence in &files.later {
         directory.rename(&segment_name(*sequence), &leftover_name(*sequence))?;
-        // They are recognized only as long as the unused segments and the extent stay.
+        // An opening recognizes these later segments only by the extent and the unused segments. So
+        // each new name is durable before those change.
         directory.sync()?;
     }
     for sequence in &files.unused {

@@ -4,9 +4,9 @@
 //!
 //! Everything that a node promises depends on bytes that survive a crash: votes, accepted entries,
 //! commit indexes. The log stores opaque payloads, numbers them, and reports when they are durable.
-//! All groups of a node share one log, so that one `fdatasync` serves all waiting writes. After a
-//! crash the log returns exactly what was durable, or refuses to start. It never returns other
-//! bytes, and never silently fewer.
+//! All Raft groups of a node share one log, so that one `fdatasync` serves all waiting writes.
+//! After a crash the log returns exactly what was durable, or refuses to start. It never returns
+//! other bytes, and never silently fewer.
 //!
 //! # Layout
 //!

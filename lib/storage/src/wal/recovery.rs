@@ -30,18 +30,20 @@ pub struct Recovered {
     waiting: VecDeque<(SegmentHeader, RecordNumber)>,
     /// The records of the last segment, which was read when the log was opened.
     last: VecDeque<(RecordNumber, Bytes)>,
-    /// The segment that was read last. All use it in turn, because touching new memory takes longer
-    /// than reading into it.
+    /// The bytes of the segment that was read last. All segments use this buffer in turn, because
+    /// touching new memory takes longer than reading into it.
     buffer: Vec<u8>,
     /// The records in the buffer that are not returned yet.
     current: Option<Records>,
+    /// The number of the oldest record.
     first: RecordNumber,
+    /// The number after the last record.
     next: RecordNumber,
     torn: Option<TornTail>,
     /// Whether the last segment ends with the mark of a regular close.
     clean: bool,
     leftovers: Vec<String>,
-    /// Shared with the log, which counts the references.
+    /// Shared with the log, which removes no segments while this second reference exists.
     _reading: Arc<()>,
 }
 
@@ -86,8 +88,8 @@ impl Recovered {
         &self.leftovers
     }
 
-    /// Reads the last segment, and prepares to read the others. Returns where the records of the
-    /// last segment end.
+    /// Reads the last segment, and prepares to read the others. Also returns the offset at which
+    /// the valid frames of the last segment end.
     pub(super) fn begin(
         directory: Arc<dyn Directory>,
         LogFiles { headers, later, .. }: &LogFiles,
@@ -148,7 +150,8 @@ impl Iterator for Recovered {
     }
 }
 
-/// Reads a segment into `bytes`, and verifies it.
+/// Reads a segment into `bytes`, and verifies it. `continues_at` is the first record of the next
+/// segment. With `None` this is the last one, which must still have its full size.
 fn load(
     directory: &dyn Directory,
     header: &SegmentHeader,
@@ -175,7 +178,7 @@ fn load(
     })
 }
 
-/// The files in a log directory.
+/// The files in a log directory. A segment is named by its sequence number.
 #[derive(Debug, Default)]
 pub(super) struct LogFiles {
     /// The headers of the segments in use, oldest first.
@@ -206,7 +209,8 @@ impl LogFiles {
         Ok(files)
     }
 
-    /// Reads the names. Also returns the segments that are no leftovers, which are not added yet.
+    /// Reads the names, and sorts out the segments outside the extent. Also returns the other
+    /// segments, oldest first, which [`LogFiles::add`] has yet to examine.
     pub fn list(directory: &dyn Directory) -> Result<(LogFiles, Vec<u64>), LogError> {
         let names = directory.list().map_err(LogError::io("listing the log directory"))?;
         let sequences = |extension| {
@@ -227,7 +231,8 @@ impl LogFiles {
         Ok((files, segments))
     }
 
-    /// Takes the segments that are outside the extent, as far as it can be trusted.
+    /// Moves the segments outside the extent from `segments` to `unused` and `later`, as far as the
+    /// extent can be trusted. The module above has the rules, under "One copy over another".
     fn take_leftovers(&mut self, directory: &dyn Directory, extent: &Extent, segments: &mut Vec<u64>) {
         let mut within =
             segments.iter().rev().filter(|sequence| (extent.first..=extent.last).contains(sequence));
@@ -243,6 +248,8 @@ impl LogFiles {
         }
         // Only a segment that was not cut can be loaded as the last one.
         let Ok(found) = load(directory, &newest, None, &mut Vec::new()) else { return };
+        // The log must really end within the extent: the extent's last segment is either closed, or
+        // exists and was never begun.
         let is_end =
             if newest.sequence == extent.last { found.closed } else { segments.contains(&extent.last) };
         if is_end {
@@ -250,7 +257,8 @@ impl LogFiles {
         }
     }
 
-    /// Fails if records are missing before a segment that follows an unused one.
+    /// Fails if records are missing before `next`, when the segment before it has seemed unused.
+    /// That segment was then in use, and has lost its header.
     fn check_skipped(&self, directory: &dyn Directory, next: &SegmentHeader) -> Result<(), LogError> {
         let Some(skipped) = self.skipped else { return Ok(()) };
         let fits = match self.headers.last() {
@@ -295,6 +303,8 @@ impl LogFiles {
             Err(HeaderDamage::Version(found)) => {
                 return Err(LogError::Version { file, found, supported: FORMAT_VERSION });
             }
+            // The file has no header, or that of its use before it was recycled. So it was never
+            // begun, unless it has frames, which is checked below.
             Ok(_) | Err(HeaderDamage::Unreadable) => {}
         }
 

@@ -21,7 +21,8 @@ use std::io;
 pub struct Remains {
     /// The records, oldest first. Their numbers show what is missing between them.
     pub records: Vec<(RecordNumber, Bytes)>,
-    /// The number after the last record that the log has had, unless its end is damaged.
+    /// The number after the last record that the log has had; `None` if that is not known, because
+    /// the end of the log is damaged or missing.
     pub next: Option<RecordNumber>,
     unreadable: Option<Unreadable>,
 }
@@ -30,6 +31,7 @@ pub struct Remains {
 #[derive(Clone, Copy, Debug)]
 struct Unreadable {
     sequence: u64,
+    /// The system's number of the error.
     code: i32,
 }
 
@@ -51,9 +53,11 @@ impl Remains {
         Remains::read_with(directory, true)
     }
 
+    /// Reads all segments that have a valid header. With `corrects` it first mends flipped bits.
     fn read_with(directory: &dyn Directory, corrects: bool) -> Result<Remains, LogError> {
         let (mut files, mut segments) = LogFiles::list(directory)?;
-        // The extent may be of a later time than the segments, and these may still be needed.
+        // The segments before the extent are read too. The extent may be of a later time than the
+        // segments, so they may still be needed.
         segments.splice(..0, files.unused.drain(..));
 
         let mut remains = Remains::default();
@@ -87,11 +91,15 @@ impl Remains {
                 correct_flipped_bits(&mut bytes, header, continues_at);
             }
             let found = sound_records(&bytes, header, continues_at);
+            // This segment replaces any records that an earlier one has from its first number on.
             remains.records.retain(|(number, _)| *number < header.first);
             let copy = |(number, payload)| (number, Bytes::copy_from_slice(&bytes[payload]));
             remains.records.extend(found.records.into_iter().map(copy));
 
-            // An opening cuts a segment behind its records, when it has begun a later one.
+            // The last segment decides where the log ends. If it is shorter than it was prepared, a
+            // later one may be missing: an opening cuts a segment behind its records when it has
+            // begun the next. So the end of a short segment counts only if it is not torn, and the
+            // file goes on beyond the place of such a cut.
             let is_whole = bytes.len() as u64 == header.segment_bytes;
             let end = found
                 .end
@@ -99,6 +107,8 @@ impl Remains {
             remains.next = if is_read { end.map(|end| end.next) } else { None };
         }
 
+        // A later segment without a valid header may be unused, or damaged. In the second case the
+        // end of the log is not known.
         let last = headers.last().map_or(0, |header| header.sequence);
         files.headers = headers;
         for sequence in segments.into_iter().filter(|sequence| *sequence > last) {
@@ -110,6 +120,7 @@ impl Remains {
         Ok(remains)
     }
 
+    /// Remembers the first error that stands for damage of the disk.
     fn note_error(&mut self, sequence: u64, error: io::Error) {
         if self.unreadable.is_none() && is_bad_sector(&error) {
             self.unreadable = error.raw_os_error().map(|code| Unreadable { sequence, code });

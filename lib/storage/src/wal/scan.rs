@@ -85,7 +85,7 @@ pub fn scan(
     scan_from(bytes, header, FramePlace::FIRST, continues_at)
 }
 
-/// The records of a segment that may be damaged.
+/// The valid records that a damaged segment still has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SoundRecords {
@@ -93,7 +93,8 @@ pub struct SoundRecords {
     pub records: Vec<(RecordNumber, Range<usize>)>,
     /// The first damage.
     pub damage: Option<Corruption>,
-    /// The end of the segment, unless that is damaged.
+    /// The result of scanning the part after the last damage; `None` if the damage reaches to the
+    /// end.
     pub end: Option<Scan>,
 }
 
@@ -107,6 +108,7 @@ pub fn sound_records(
     let framer = Framer::new(header.log_id, header.sequence);
     let mut found = SoundRecords::default();
     let mut next_start = Some(FramePlace::FIRST);
+    // Each turn takes one run of valid frames, and looks for the next run behind the damage.
     while let Some(start) = next_start.take() {
         let scanned = scan_from(bytes, header, start, continues_at);
         let until = match &scanned {
@@ -144,6 +146,7 @@ pub fn correct_flipped_bits(bytes: &mut [u8], header: &SegmentHeader, continues_
     while let Err(Corruption { offset, record, .. }) = scan_from(bytes, header, start, continues_at) {
         start = FramePlace { offset: offset as usize, index: (record.0 - header.first.0) as u32 };
         let Err(damage) = framer.decode(bytes, start.offset) else { return };
+        // A whole sector of zeros in the payload is more likely lost than one bit off.
         if let FrameDamage::Payload { start, end, .. } = damage
             && let Some(sectors) = bytes.get(start.next_multiple_of(SECTOR_BYTES)..end)
             && sectors.as_chunks::<SECTOR_BYTES>().0.contains(&[0; SECTOR_BYTES])
@@ -286,9 +289,10 @@ fn judge(
     Ok(state)
 }
 
-/// Searches for valid frames behind the damage. Returns a mark that says that the damaged record
-/// was durable, and whether there is any frame. Payloads of records are not read, so the search
-/// takes one pass, whatever the bytes are.
+/// Searches for valid frames behind the damage, where the record with `index` is expected. Returns
+/// a mark that says that this record was durable, if there is one, and whether any frame of that
+/// index or a later one was found. Payloads of records are not read, so the search takes one pass,
+/// whatever the bytes are.
 fn search_behind(bytes: &[u8], framer: &Framer, state: &Scan, index: u32) -> (Option<Evidence>, bool) {
     let mut offset = state.end + FRAME_ALIGNMENT_BYTES;
     let mut any = false;
@@ -311,8 +315,10 @@ fn search_behind(bytes: &[u8], framer: &Framer, state: &Scan, index: u32) -> (Op
     (None, any)
 }
 
-/// Whether one flipped bit, and not a lost sector, explains the damaged frame at `offset`.
+/// The flipped bit that explains the damaged frame at `offset`; `None` if there is none, or if a
+/// lost sector explains the damage too.
 fn flipped_bit(bytes: &[u8], framer: &Framer, offset: usize, damage: FrameDamage) -> Option<Evidence> {
+    // The bit, counted from the beginning of the segment, and the end of what the checksum covers.
     let (bit, frame_end) = match damage {
         FrameDamage::Header => {
             (offset * 8 + framer.flipped_header_bit(bytes, offset)?, offset + FRAME_HEADER_BYTES)
@@ -324,6 +330,7 @@ fn flipped_bit(bytes: &[u8], framer: &Framer, offset: usize, damage: FrameDamage
     };
     let byte = bit / 8;
     let sector = byte / SECTOR_BYTES * SECTOR_BYTES;
+    // If the frame has only zeros in the bit's sector, that sector may never have been written.
     let in_sector = &bytes[sector.max(offset)..(sector + SECTOR_BYTES).min(frame_end)];
     let lost_sector_explains = in_sector.iter().all(|byte| *byte == 0);
     (!lost_sector_explains).then_some(Evidence::FlippedBit { byte: byte as u64, bit: (bit % 8) as u8 })

@@ -5,15 +5,17 @@
 //! these rules:
 //!
 //! - A segment gets its final name only after its zeros are durable. So a file with that name can
-//!   be overwritten safely.
-//! - Segments are retired strictly oldest first, and each step is durable before the next begins.
-//!   So after any crash the remaining segments are a suffix of the log. A failed step is tried
-//!   again before any later one.
-//! - A retired segment becomes a spare, up to a limit, so that no new one has to be filled with
-//!   zeros. Its old frames cannot be mistaken for new ones, see the format.
-//! - The newest retired segment keeps its name until the next segment is needed, and is then
-//!   renamed to that one. Making a name durable costs as much as several syncs of records, and this
-//!   way one sync serves both ends of the log.
+//! be overwritten safely. - Segments are retired strictly oldest first, and each step is durable
+//! before the next begins.   So after any crash the remaining segments are a suffix of the log. A
+//! failed step is tried   again before any later one. - A retired segment becomes a spare, up to a
+//! limit, so that no new one has to be filled with   zeros. Its old frames cannot be mistaken for
+//! new ones, because their checksums cover the old sequence number. - The newest retired segment
+//! keeps its name until the next segment is needed, and is then   renamed to that one. Making a
+//! name durable costs as much as several syncs of records, and this   way one sync serves both ends
+//! of the log.
+//!
+//! A segment is *retired* when the log has forgotten its records. A *spare* is a file of the right
+//! size that waits to become a segment.
 
 use super::buffer::AlignedBuffer;
 use super::directory::{Directory, File, write_blocks};
@@ -64,12 +66,14 @@ pub(super) fn sequence_of(name: &str, extension: &str) -> Option<u64> {
 #[derive(Debug)]
 pub(super) struct SegmentPool {
     pub directory: Arc<dyn Directory>,
+    /// The content of the file `EXTENT`, which the pool keeps up to date.
     pub extent: Extent,
     pub segment_bytes: u64,
     pub spares_max: usize,
     /// The names of prepared files that are not in use.
     pub spares: Vec<String>,
-    /// Segments to remove or recycle, oldest first.
+    /// The sequences of the retired segments that are still to be removed or recycled, oldest
+    /// first.
     pub retiring: VecDeque<u64>,
     /// Set when the log is dropped. Interrupts the preparation of a segment.
     pub stop: Arc<AtomicBool>,
@@ -78,7 +82,8 @@ pub(super) struct SegmentPool {
 }
 
 impl SegmentPool {
-    /// Prepares the file of segment `sequence`.
+    /// Prepares the file of segment `sequence`: from a retired segment, from a spare, or else from
+    /// new zeros.
     pub fn prepare(&mut self, sequence: u64) -> io::Result<Box<dyn File>> {
         let name = segment_name(sequence);
         let retired = self.reusable_segment();
@@ -107,7 +112,8 @@ impl SegmentPool {
         self.directory.open_to_write(&name)
     }
 
-    /// The only retired segment, if it has the right size to be reused.
+    /// The name of the retired segment that can become the next one. It must have the right size,
+    /// and be the only one, because segments are retired oldest first.
     fn reusable_segment(&self) -> Option<String> {
         if self.retiring.len() != 1 {
             return None;
@@ -165,6 +171,7 @@ impl SegmentPool {
         }
     }
 
+    /// Turns a segment into a spare or removes it, and makes that durable.
     fn retire_one(&mut self, sequence: u64) -> io::Result<()> {
         let name = segment_name(sequence);
         let spare = spare_name(sequence);
@@ -185,7 +192,9 @@ impl SegmentPool {
 
 /// Work for the thread that prepares segments.
 pub(super) enum Task {
+    /// Prepare the segment with this sequence.
     Prepare(u64),
+    /// Retire these segments. The log then begins with the segment `first`.
     Retire { sequences: Vec<u64>, first: u64 },
 }
 
