@@ -403,18 +403,24 @@ fn a_salvage_has_the_keys_of_an_original() {
 // Guarantee (recovery): An old `CURRENT` does not make an original the live store.
 #[test]
 fn a_lost_write_of_current_loses_nothing() {
-    let mut member = Member::with_keys(10, 8);
-    let current = member.path().join("CURRENT");
-    let old = fs::read(&current).unwrap();
-    member.hide_all(true);
-    member.apply(&Operation::Put(put("later", "v")));
-    member.store().persist().unwrap();
-    member.store = None;
-    member.put_back();
-    fs::write(current, old).unwrap();
-    let checked = CheckedStore::of(member.path()).unwrap();
-    member.store = Some(open(checked.open(Default::default()).unwrap()));
-    assert_eq!(member.get(&"later".into()), Some(Some("v".into())));
+    for originals in [1, 2] {
+        let mut member = Member::with_keys(10, 8);
+        let current = member.path().join("CURRENT");
+        let old = fs::read(&current).unwrap();
+        for number in 0..originals {
+            member.hide_all(true);
+            member.apply(&Operation::Put(put(format!("later {number}"), "v")));
+        }
+        member.store().persist().unwrap();
+        assert_eq!(member.generations(), originals + 1);
+        member.store = None;
+        member.put_back();
+        fs::write(current, old).unwrap();
+        let checked = CheckedStore::of(member.path()).unwrap();
+        member.store = Some(open(checked.open(Default::default()).unwrap()));
+        let newest = format!("later {}", originals - 1);
+        assert_eq!(member.get(&newest.into()), Some(Some("v".into())), "{originals} originals");
+    }
 }
 
 // Guarantee (damage): Earlier versions, which would remove an original, refuse a store only while

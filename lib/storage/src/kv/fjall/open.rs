@@ -149,7 +149,9 @@ impl Live {
         number: u64,
         separates_values: bool,
     ) -> Result<Self, KvError> {
-        let Some(successor) = successor_of(directory, numbers, number) else {
+        // The successor may have become an original in its turn.
+        let next = |original: &u64| successor_of(directory, numbers, *original);
+        let Some(successor) = std::iter::successors(next(&number), next).last() else {
             return Live::check(directory, number, separates_values);
         };
         // The write of `CURRENT` was lost, or a crash came just before it.
@@ -237,7 +239,7 @@ fn successor_of(directory: &Path, numbers: &[u64], original: u64) -> Option<u64>
     let is_successor = |number: &u64| {
         marked(&generation_path(directory, *number)).is_ok_and(|marks| marks.last() == Some(&original))
     };
-    numbers.iter().copied().find(is_successor)
+    numbers.iter().copied().filter(|number| *number > original).find(is_successor)
 }
 
 /// Creates an empty generation, and returns the directory of its catalog, which is to replace a
