@@ -87,32 +87,38 @@ impl<K: Kv> Store<K> {
 
         let mut findings = self.overlay.engine.take_findings();
         findings.values.extend(std::mem::take(&mut self.values.unreviewed));
-        let known = self.values.entries.len();
         let was_sound = self.blocks == Blocks::Sound;
-        for value in findings.values.drain(..) {
-            if self.values.entries.len() < VALUES_MAX {
-                self.values.entries.insert(value);
-            }
-        }
-
-        let has_values = self.values.entries.len() > known;
-        if has_values {
-            self.values.has_changed = true;
-            self.repair.note_new_values();
-            self.flush()?;
-        }
+        let mut has_values = self.record_damaged_values(findings.values)?;
 
         self.blocks = findings.blocks;
         if self.blocks.are_lost() {
             self.excise(K::excise)?;
             // The engine may have put the excision off, or have found more damage.
             let findings = self.overlay.engine.take_findings();
-            self.values.entries.extend(findings.values);
             self.blocks = findings.blocks;
+            has_values |= self.record_damaged_values(findings.values)?;
             return Ok(has_values || was_sound || !self.blocks.are_lost());
         }
         let has_kept = self.keep_wanted_value()?;
         Ok(has_values || has_kept || was_sound != (self.blocks == Blocks::Sound))
+    }
+
+    /// Adds damaged values to the record, as far as it has room, and flushes it. Returns whether
+    /// any was new.
+    fn record_damaged_values(&mut self, values: Vec<(Space, Bytes)>) -> Result<bool, StoreError> {
+        let known = self.values.entries.len();
+        for value in values {
+            if self.values.entries.len() < VALUES_MAX {
+                self.values.entries.insert(value);
+            }
+        }
+        if self.values.entries.len() == known {
+            return Ok(false);
+        }
+        self.values.has_changed = true;
+        self.repair.note_new_values();
+        self.flush()?;
+        Ok(true)
     }
 
     /// Has the engine keep an original, if an operation waits for one before it supersedes an
