@@ -204,6 +204,13 @@ impl<R: Reader> Reader for LiveReader<'_, R> {
         self.live_value(space, key, self.inner.get_beginning(space, key)?)
     }
 
+    fn get_head(&self, space: Space, key: &[u8]) -> Result<Option<Head>, KvError> {
+        match self.inner.get_head(space, key)? {
+            Some(head) if self.is_live(space, key, &head.bytes)? => Ok(Some(head)),
+            _ => Ok(None),
+        }
+    }
+
     fn scan(
         &self,
         space: Space,
