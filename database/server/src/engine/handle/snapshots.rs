@@ -149,6 +149,9 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
         }
 
         view = shared.view()?;
+        // The first view may have been a standby's last complete copy, while the store is half
+        // filled with a new one.
+        handle.check_copy(&view)?;
         let report = shared.damage.report();
         if report.is_unrepaired && report.is_last_copy {
             if let Some(salvaged) = salvage(handle, &view, &error)? {
