@@ -137,6 +137,10 @@ fn is_slow_range(request: &RangeRequest) -> bool {
 }
 
 fn is_slow_txn(txn: &TxnRequest) -> bool {
+    // A comparison may visit every key of its range.
+    if txn.compare.iter().any(|compare| !compare.range.is_single()) {
+        return true;
+    }
     txn.success.iter().chain(&txn.failure).any(|op| match op {
         RequestOp::Range(range) => is_slow_range(range),
         RequestOp::Txn(txn) => is_slow_txn(txn),
@@ -147,7 +151,7 @@ fn is_slow_txn(txn: &TxnRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use synod_storage::mvcc::{KeyRange, SortOrder, SortTarget};
+    use synod_storage::mvcc::{Compare, CompareResult, CompareTarget, KeyRange, SortOrder, SortTarget};
 
     use super::*;
 
@@ -187,5 +191,16 @@ mod tests {
             assert!(is_slow_range(request), "{request:?}");
             assert!(is_slow_txn(&nested(request)), "{request:?}");
         }
+    }
+
+    #[test]
+    fn a_comparison_of_a_range_is_slow() {
+        let comparing = |end: &'static str| {
+            let range = KeyRange { key: "a".into(), end: end.into() };
+            let compare = Compare { range, result: CompareResult::Equal, target: CompareTarget::Lease(0) };
+            TxnRequest { compare: vec![compare], ..TxnRequest::default() }
+        };
+        assert!(is_slow_txn(&comparing("z")));
+        assert!(!is_slow_txn(&comparing("")));
     }
 }
