@@ -1,5 +1,6 @@
-//! The interface between the API's services and a member. Keys, leases, watches and users are in
-//! the store's terms. Recordings, links and the list of shards are in those of the wire.
+//! The interface between the API's services and a member, which the services call their *backend*.
+//! Keys, leases, watches and users have the store's types. Recordings, links and the list of shards
+//! have those of the protocol's messages.
 //!
 //! Services call it from many tasks at once. A call resolves when the operation has taken effect,
 //! or with the reason why it has not. An operation whose call was dropped, as when a client goes
@@ -72,12 +73,13 @@ pub use synod_database::watch::{
 };
 pub use synod_database::{Consistency, ListedMember, MembershipAction, MembershipRefusal};
 
-/// The largest range that is read on the connection's own thread. It delays the connection's other
-/// calls by a tolerable time only.
+/// The most keys of a range that is read on the connection's own thread. It delays the connection's
+/// other calls by a tolerable time only.
 pub const KEYS_AT_ONCE_MAX: i64 = 1_000;
 /// Watch creations of one stream that may be in progress.
 pub const WATCH_CREATIONS_MAX: usize = 128;
-/// A member that calls etcd states this and its cluster id as its API version.
+/// A member that calls the source of its move sends this and its cluster id as its
+/// `client-api-version`.
 pub(crate) const MOVE_CLIENT: &str = "synod-move";
 
 /// A snapshot, a recording or a large response, piece by piece. An error ends it.
@@ -93,7 +95,8 @@ pub trait MemberApi: Send + Sync + 'static {
     /// block.
     fn position(&self) -> Position;
 
-    /// The cluster id and the term for the headers of responses, during a move from etcd.
+    /// The cluster id and the term that the headers of responses show during a move, in place of
+    /// the member's own; `None` if no move is under way.
     #[doc(hidden)]
     fn shown_cluster(&self) -> Option<(u64, u64)> {
         None
@@ -105,7 +108,7 @@ pub trait MemberApi: Send + Sync + 'static {
         true
     }
 
-    /// The part for moves and standbys, if it has one.
+    /// The member's part in live migrations and standbys, if it has one.
     #[doc(hidden)]
     fn moves(&self) -> Option<&dyn MoveApi> {
         None
@@ -121,19 +124,19 @@ pub trait MemberApi: Send + Sync + 'static {
         None
     }
 
-    /// Its part in continuous backups.
+    /// The member's part in continuous backups, if it has one.
     #[doc(hidden)]
     fn backups(&self) -> Option<&dyn BackupApi> {
         None
     }
 
-    /// Its scrubber, and what it knows of its own troubles.
+    /// The member's scrubber, and what the member knows of its own troubles.
     #[doc(hidden)]
     fn diagnosis(&self) -> Option<&dyn DiagnosisApi> {
         None
     }
 
-    /// Where the calls of that client are recorded.
+    /// The account that records this backend's calls; `None` unless it comes from `for_client`.
     #[doc(hidden)]
     fn account(&self) -> Option<&Arc<Account>> {
         None
@@ -156,8 +159,8 @@ pub trait MemberApi: Send + Sync + 'static {
         async {}
     }
 
-    /// Checks that the member's revision is not older than one that it has shown before its start.
-    /// It may wait for a few seconds.
+    /// Checks that the member's revision is not older than one that it has shown to clients before
+    /// it restarted. It may wait for a few seconds.
     ///
     /// # Errors
     /// [`RequestError::NotJoined`] if the member cannot tell yet.
@@ -296,8 +299,9 @@ pub trait MemberApi: Send + Sync + 'static {
         Err(RequestError::Unsupported("a copy of the store"))
     }
 
-    /// As [`MemberApi::snapshot`], without the keys of some shards. These are named by their ranks
-    /// in the map of the plan `planned`.
+    /// As [`MemberApi::snapshot`], without the keys of some shards. These are named by their
+    /// *ranks*, their positions in the shard map. `planned` is the log index of that map's last
+    /// plan.
     ///
     /// # Errors
     /// Also when there has been another plan.
@@ -377,10 +381,10 @@ pub trait MemberApi: Send + Sync + 'static {
         async { Err(RequestError::Unsupported("a planner for shards")) }
     }
 
-    /// Gives up a shard, and resolves once this member has applied that.
+    /// Gives up the keys of a shard that is lost, and resolves once this member has applied that.
     ///
     /// # Errors
-    /// [`ShardError::NotLost`](shard_map::ShardError::NotLost) if a member in touch holds it.
+    /// [`ShardError::NotLost`](shard_map::ShardError::NotLost) if a reachable member holds it.
     fn abandon_shard(
         &self,
         order: shard_map::Abandonment,
@@ -396,7 +400,7 @@ pub trait MemberApi: Send + Sync + 'static {
         async { Err(RequestError::Unsupported("an intent for shards")) }
     }
 
-    /// Changes these decisions, and resolves once this member has applied that.
+    /// Changes the [intents](MemberApi::intents), and resolves once this member has applied that.
     ///
     /// # Errors
     /// [`RequestError::Unsupported`] while a member runs a version without them.
@@ -407,7 +411,7 @@ pub trait MemberApi: Send + Sync + 'static {
         async { Err(RequestError::Unsupported("an intent for shards")) }
     }
 
-    /// This member's view of the replicas and of the planner; `None` while the keyspace is whole.
+    /// This member's view of the replicas and of the planner; `None` in an undivided keyspace.
     fn outlook(&self) -> Option<crate::proto::summary::Outlook> {
         None
     }
@@ -418,7 +422,7 @@ pub trait MemberApi: Send + Sync + 'static {
     }
 
     /// Whether calls have to be identified, because authentication is enabled or about to be, or
-    /// because the node is new and does not know yet.
+    /// because the member is new or may be behind, and does not know yet.
     fn is_guarded(&self) -> bool {
         false
     }
@@ -460,7 +464,7 @@ pub trait MemberApi: Send + Sync + 'static {
         Caller::Nobody
     }
 
-    /// Whether the caller may watch keys.
+    /// Checks that the caller may watch these keys.
     ///
     /// # Errors
     /// [`RequestError::Auth`] if it may not.
@@ -468,7 +472,7 @@ pub trait MemberApi: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Whether a token that has identified a stream is still valid.
+    /// Checks that a token that has identified a stream is still valid.
     ///
     /// # Errors
     /// [`RequestError::Auth`] if it has expired.
@@ -539,7 +543,7 @@ pub trait MemberApi: Send + Sync + 'static {
     }
 }
 
-/// A view of the store, which keeps what it shows on disk and in memory.
+/// A view of the store. While it exists, the data that it shows stays on disk and in memory.
 ///
 /// In a divided keyspace it may stand for keys of other members. Then only the methods that fetch
 /// succeed.
@@ -635,7 +639,7 @@ pub(crate) const TICKET_REFUSED: &str = "synod: the Kerberos login is refused";
 pub struct Credentials {
     /// A token from [`MemberApi::log_in`].
     pub token: Option<Bytes>,
-    /// The name in its certificate, if that is to be a user's.
+    /// The common name in the client's certificate, if certificates identify users.
     pub common_name: Option<Arc<str>>,
 }
 
@@ -712,7 +716,7 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Where clients reach it; empty until it has started.
     pub client_urls: Vec<String>,
-    /// Whether it is a learner. An observer is none.
+    /// Whether it is a learner; `false` for an observer.
     pub is_learner: bool,
 }
 

@@ -43,6 +43,7 @@ pub use crate::released::renamed::Call;
 /// A gauge with fractions.
 pub type FloatGauge = Gauge<f64, AtomicU64>;
 
+/// Expands to its argument, or to the default value if there is none.
 macro_rules! or_default {
     () => {
         Default::default()
@@ -52,6 +53,9 @@ macro_rules! or_default {
     };
 }
 
+/// Defines [`Metrics`] from rows of the form `field: Type = "name" | "alias", constructor;`, in
+/// which the aliases and the constructor are optional. The doc comment of a row is also the
+/// metric's help text in the exposition.
 macro_rules! metrics {
     ($($(#[doc = $doc:literal])* $field:ident: $kind:ty = $name:literal $(| $alias:literal)* $(, $make:expr)?;)*) => {
         /// Every metric of a member.
@@ -385,7 +389,8 @@ impl Metrics {
         }
     }
 
-    /// Counts an event that the database node reports.
+    /// Counts an event that the database node reports in a note. Notes without a metric are
+    /// ignored.
     pub fn note(&self, name: &str, value: u64) {
         match name {
             "raft.compacted" => self.log_released.inc_by(value),
@@ -397,7 +402,7 @@ impl Metrics {
         };
     }
 
-    /// Updates the metrics that mirror the transport's counters.
+    /// Updates the metrics that mirror the transport's counters. `me` is this member's id.
     pub fn observe_peers(&self, me: u64, counts: &Counts) {
         let set = |family: &Family<[(&'static str, String); 1], Counter>, way, peer: &String, value| {
             // The transport's counters only grow, so this counter does, too.
@@ -419,6 +424,7 @@ impl Metrics {
             }
             let link = [("Local", format!("{me:x}")), ("Remote", peer)];
             self.active_peers.get_or_create(&link).set(i64::from(counts.up));
+            // The link has gone down as often as it came up, or once less if it is up.
             let downs = counts.ups.saturating_sub(u64::from(counts.up));
             self.disconnected_peers.get_or_create(&link).inner().fetch_max(downs, Ordering::Relaxed);
         }
@@ -429,7 +435,7 @@ impl Metrics {
         register(&mut self.lock(), name, help, metric)
     }
 
-    /// The exposition.
+    /// The text of `/metrics`.
     pub fn expose(&self) -> String {
         exposition::encode(&self.lock())
     }
@@ -476,7 +482,7 @@ fn round_trips() -> Histogram {
     doubling(0.0001, 16)
 }
 
-/// A histogram whose buckets double, as in etcd.
+/// A histogram with `count` buckets whose upper bounds double from `first` on, as in etcd.
 fn doubling(first: f64, count: u16) -> Histogram {
     Histogram::new(prometheus_client::metrics::histogram::exponential_buckets(first, 2.0, count))
 }

@@ -47,7 +47,9 @@ pub struct Running {
     member: Member,
     addresses: Vec<SocketAddr>,
     metrics: Arc<Metrics>,
+    /// The signal that ends the client port, when it is sent or dropped.
     stop: oneshot::Sender<()>,
+    /// The task that serves the client port.
     edge: JoinHandle<()>,
     compactor: Compactor,
 }

@@ -118,7 +118,7 @@ impl ServerFiles {
     /// Reads the files now, and again whenever they change.
     ///
     /// # Errors
-    /// [`TlsError`]; only for the first time.
+    /// [`TlsError`], only from this first reading of the files.
     pub fn load(&self) -> Result<Arc<Reloadable<ServerConfig>>, TlsError> {
         self.load_with(&ClientRestrictions::default())
     }
@@ -139,7 +139,7 @@ impl ServerFiles {
         Ok(Arc::new(Reloadable::read(files, move || this.config(&restrictions))?))
     }
 
-    /// The configuration offers HTTP/2 and HTTP/1.1.
+    /// Reads the files. The configuration offers HTTP/2 and HTTP/1.1.
     fn config(&self, restrictions: &ClientRestrictions) -> Result<ServerConfig, TlsError> {
         let (chain, key) = identity(&self.cert_file, &self.key_file)?;
         let builder = ServerConfig::builder_with_provider(provider())
@@ -164,6 +164,8 @@ impl ServerFiles {
         let identity = server_identity(chain, key, &provider())
             .map_err(|error| identity_error(&self.cert_file, &self.key_file, &error))?;
         let mut config = builder.with_cert_resolver(identity);
+        // A resumed session would skip the check of the client's certificate, which may have
+        // expired.
         if self.trusted_ca_file.is_some() {
             disable_server_resumption(&mut config);
         }

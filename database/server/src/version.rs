@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// The etcd version that this behaves like, and reports by default.
 pub const ETCD_VERSION: &str = "3.7.1";
-/// The cluster version that goes with it.
+/// The cluster version that goes with [`ETCD_VERSION`].
 pub const ETCD_CLUSTER_VERSION: &str = "3.7.0";
 /// This program's own version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -82,8 +82,9 @@ impl FromStr for EtcdVersion {
     /// What was expected.
     type Err = &'static str;
 
-    /// Takes only plain numbers, because Patroni reads no suffix. Below 3.4 it would look for the
-    /// JSON gateway at other paths. The text of a version other than the default is never freed.
+    /// Takes only plain numbers, because Patroni reads no suffix. With a version below 3.4, Patroni
+    /// would look for the JSON gateway at other paths. The text of a version other than the default
+    /// is never freed.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = |part: &str| part.parse().ok().filter(|number: &u32| number.to_string() == part);
         match text.split('.').map(number).collect::<Vec<_>>()[..] {

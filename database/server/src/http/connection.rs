@@ -1,5 +1,8 @@
 //! A client's connection: the TLS handshake, then HTTP/2 or HTTP/1.1 until it ends or the server
 //! stops.
+//!
+//! A stalled member *sheds* its clients if the other members can serve without it. It then turns
+//! new HTTP/2 connections away, so that gRPC clients go elsewhere, but still answers over HTTP/1.1.
 
 use std::io;
 use std::net::IpAddr;
@@ -29,16 +32,19 @@ const TCP_KEEP_ALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_interval(Duration::from_secs(10))
     .with_retries(6);
 
+/// The settings with which one accepted connection is served.
 pub struct ClientConnection<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
     pub tls: Option<Arc<Reloadable<ServerConfig>>>,
+    /// This connection's copy of the settings of its listener.
     pub door: Door,
     pub client: IpAddr,
-    /// Whether the name in its certificate is a user's.
+    /// Whether the common name in the client's certificate is its user.
     pub certificate_users: bool,
 }
 
 impl<B: MemberApi> ClientConnection<B> {
+    /// Serves the connection until it ends, and counts it in the metrics.
     pub async fn run(mut self, socket: Accepted) {
         self.dispatch.edge.metrics.connections.inc();
         let served = self.serve(socket).await;
@@ -50,8 +56,8 @@ impl<B: MemberApi> ClientConnection<B> {
         metrics.connections.dec();
     }
 
-    /// The error is the reason why the connection is refused. A client that only checks whether the
-    /// port is open causes none.
+    /// Serves the connection. The error is the reason why it is refused, for the log. A client that
+    /// only checks whether the port is open causes no error.
     async fn serve(&mut self, socket: Accepted) -> Result<(), String> {
         let dispatch = Arc::clone(&self.dispatch);
         let limits = &dispatch.edge.limits;
@@ -70,6 +76,7 @@ impl<B: MemberApi> ClientConnection<B> {
         let Some((stream, credentials)) = opened else { return Ok(()) };
 
         let sniffed = timeout(limits.head_timeout, sniff(stream)).await.map_err(|_| "no request came")?;
+        // Through this copy, all calls of the connection are recorded under its client.
         let own = Arc::new(dispatch.for_client(self.client, credentials.common_name.as_deref()));
         let gateway = Gateway { dispatch: own, door: self.door.clone() };
         match sniffed.map_err(|error| error.to_string())? {
@@ -87,13 +94,13 @@ impl<B: MemberApi> ClientConnection<B> {
         Ok(())
     }
 
-    /// Whether a new HTTP/2 connection is refused.
+    /// Whether a new HTTP/2 connection is refused, because the member sheds its clients.
     fn turns_away(&self) -> bool {
         self.door.serves_grpc() && !self.door.is_in_process && self.dispatch.edge.metrics.health.is_shedding()
     }
 
-    /// Does the TLS handshake, if there is one. Returns `None` if the client closes the connection
-    /// before it has sent anything.
+    /// Does the TLS handshake, if there is one. Returns `None` if a TCP client closes the
+    /// connection before it has begun the handshake.
     async fn open(&self, socket: Accepted) -> io::Result<Option<(Stream, Credentials)>> {
         let stream: Stream = match socket {
             Accepted::Tcp(stream) => {
@@ -107,7 +114,8 @@ impl<B: MemberApi> ClientConnection<B> {
         let Some(tls) = &self.tls else { return Ok(Some((stream, Credentials::default()))) };
         let mut config = tls.current();
         if self.turns_away() {
-            // Probes and collectors of metrics offer both protocols, and gRPC clients only HTTP/2.
+            // HTTP/2 becomes the last choice. Probes and collectors of metrics offer both
+            // protocols, so they get HTTP/1.1 and are served. gRPC clients offer only HTTP/2.
             Arc::make_mut(&mut config).alpn_protocols.sort_by_key(|protocol| protocol == b"h2");
         }
         let stream = TlsAcceptor::from(config).accept(stream).await?;
@@ -118,6 +126,7 @@ impl<B: MemberApi> ClientConnection<B> {
     }
 }
 
+/// Serves gRPC calls and other requests over HTTP/2. Only a violation of the protocol is an error.
 async fn serve_http2<B: MemberApi>(
     gateway: Gateway<B>,
     stream: Replay<Stream>,
@@ -145,6 +154,7 @@ async fn turn_away(stream: Replay<Stream>, reason: &str) -> io::Result<()> {
     const GOAWAY: u8 = 7;
     // The last stream and the error code are 0.
     let payload = [&[0; 8], reason.as_bytes()].concat();
+    // A frame's head has the length (3 bytes), the type, the flags and the stream (4 bytes).
     let [_, length @ ..] = (payload.len() as u32).to_be_bytes();
     let (mut stream, _) = stream.into_parts();
     stream.write_all(&[&length[..], &[GOAWAY, 0, 0, 0, 0, 0], &payload].concat()).await?;
@@ -153,7 +163,8 @@ async fn turn_away(stream: Replay<Stream>, reason: &str) -> io::Result<()> {
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
 }
 
-/// Small responses must not wait for more to send, and a watch must not outlive its client.
+/// Sets `TCP_NODELAY`, so that small responses do not wait for more to send, and TCP keep-alive, so
+/// that a watch does not outlive its client.
 fn tune(stream: &TcpStream) {
     let tuned =
         stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&TCP_KEEP_ALIVE));
@@ -162,7 +173,7 @@ fn tune(stream: &TcpStream) {
     }
 }
 
-/// Whether the first byte is that of a TLS handshake. A client that stays silent has none.
+/// Whether the first byte is that of a TLS handshake; `false` if none comes within `limit`.
 async fn begins_with_tls(stream: &TcpStream, limit: Duration) -> bool {
     let mut first = [0];
     matches!(timeout(limit, stream.peek(&mut first)).await, Ok(Ok(1))) && first == [TLS_HANDSHAKE]

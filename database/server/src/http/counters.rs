@@ -53,12 +53,15 @@ pub struct ActiveRpc {
     pub deadline: Option<tokio::time::Instant>,
     /// Whether the client knows the error codes of etcd 3.6, and not those of 3.5.
     pub has_codes_of_3_6: bool,
-    /// The record of a call whose response is a stream. Other calls keep theirs in their futures.
+    /// The record for `synod top` and the logs, if the call's response is a stream. Other calls
+    /// keep their records in their futures.
     pub entry: Option<Box<Entry>>,
+    /// The code under which the end is counted.
     code: Code,
 }
 
 impl ActiveRpc {
+    /// Counts the end with this code, by dropping `self`.
     pub fn end(mut self, code: Code) {
         self.code = code;
     }

@@ -1,7 +1,12 @@
-//! Hands requests to the services.
+//! Hands the gRPC requests of an HTTP/2 connection ([`calls`](super::calls)) to the services.
 //!
 //! The checks that all methods share come before the request message is read: whether the client
 //! requires a leader, and whether a learner serves the method.
+//!
+//! Once the message has arrived, a call takes its permits, waits until its user (the *caller*) is
+//! known, and runs its handler. The argument `caller` is `None` if no user has to be found, as
+//! while authentication is disabled. Each call is *recorded* in an [`Entry`] of its client's
+//! account, for `synod top`, the log of refusals and the audit log ([`crate::accounting`]).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,25 +29,29 @@ use crate::api::{Edge, ElectionService, KvService, LEADERS_MAX, LeaseService, er
 use crate::member_api::{Credentials, KEYS_AT_ONCE_MAX, MOVE_CLIENT, MemberApi, Pieces};
 use crate::proto::etcdserverpb as pb;
 
-/// Calls that wait in line for a lock or for leadership, or observe an election. Each takes a task
-/// and a watch, and may take them for as long as its client likes.
+/// The most calls that may wait *in line* (for a lock, for leadership or for a scrub) or observe an
+/// election. Each takes a task and usually a watch, and may keep them for as long as its client
+/// likes.
 const LINE_CALLS_MAX: usize = 65_536;
 /// The bytes of all large requests that wait for their responses. The node bounds its changes, but
 /// a read waits here with its message, and so does any request while the core is busy.
 const WAITING_BYTES_MAX: usize = 512 << 20;
-/// Smaller requests are bounded by their number.
+/// The size from which a request is large. Smaller requests are bounded only by their number.
 const LARGE_REQUEST_BYTES: usize = 4 << 10;
 
 /// Resolves with the user of a call.
 pub type CallerFuture = BoxFuture<'static, Result<Caller, Status>>;
 
-/// A unary call that its service has.
+/// The response of a unary call that was handed to its service.
 pub enum Dispatched {
-    /// A read of this member's own state, which needed no waiting.
+    /// A read of this member's own state, which needed no waiting. The connection ends the entry
+    /// when it knows the size of the encoded response.
     Ready(RangeAnswer, Option<Entry>),
+    /// The connection's own task polls the response.
     Pending(ResponseFuture),
+    /// A task of its own reads the range.
     LargeRange(BoxFuture<'static, Result<RangeMessage, Status>>, AbortOnDrop),
-    /// It may wait for as long as its client does. Dropping the sender ends the wait.
+    /// A task of its own waits, for as long as its client does. Dropping the sender ends the wait.
     InLine(ResponseFuture, oneshot::Sender<()>),
 }
 
@@ -55,10 +64,12 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// The state that all connections share. Each has a copy, whose backend knows the client.
+/// The state that all connections share. Each connection has a copy, whose backend knows its
+/// client.
 pub struct Dispatch<B: MemberApi> {
     pub edge: Arc<Edge<B>>,
     pub counters: Arc<MethodCounters>,
+    /// The log of refused connections.
     pub refusals: Arc<Refusals>,
     /// A permit for each of the [`LINE_CALLS_MAX`].
     line_permits: Arc<Semaphore>,
@@ -114,6 +125,8 @@ impl<B: MemberApi> Dispatch<B> {
         if version.is_some_and(|version| std::str::from_utf8(version).is_err()) {
             return Err(errors::INVALID_CLIENT_API_VERSION.status());
         }
+        // Such a client is a member of a cluster that follows this one. `shown_cluster` is `Some`
+        // while this cluster has a move of its own under way.
         let is_follower = version.is_some_and(|version| version.starts_with(MOVE_CLIENT.as_bytes()));
         if is_follower && self.edge.backend.shown_cluster().is_some() {
             return Err(Status::failed_precondition(
@@ -135,7 +148,8 @@ impl<B: MemberApi> Dispatch<B> {
                 Ok(caller) => return Ok(caller),
                 Err(error) => Status::from(error),
             };
-            // The user may be known, and only lack the role root.
+            // The user may be known, and only lack the role root. The refusal is then recorded
+            // under that user's name.
             let is_denied = status.code() == Code::PermissionDenied;
             let caller = if is_denied { backend.identify_now(credentials).await.ok() } else { None };
             let named = caller.and_then(|caller| backend.for_caller(caller));
@@ -146,7 +160,7 @@ impl<B: MemberApi> Dispatch<B> {
         })
     }
 
-    /// The services' state for a caller. There is a caller only while authentication is enabled.
+    /// Waits for the caller, and resolves with the services' state whose backend acts for it.
     fn edge_for(
         &self,
         caller: Option<CallerFuture>,
@@ -160,6 +174,7 @@ impl<B: MemberApi> Dispatch<B> {
         }
     }
 
+    /// Calls a method with one request and one response, in the connection's own task.
     pub fn unary(
         &self,
         method: RpcMethod,
@@ -176,7 +191,8 @@ impl<B: MemberApi> Dispatch<B> {
         })))
     }
 
-    /// Calls a method that [earlier versions](methods::is_for_status) call without a user.
+    /// Calls a method that [earlier versions](methods::is_for_status) of Synod's commands call
+    /// without a user. Credentials that name no user are not refused.
     pub fn for_status(&self, method: RpcMethod, message: Bytes, credentials: Credentials) -> Dispatched {
         let edge = Arc::clone(&self.edge);
         Dispatched::Pending(Box::pin(async move {
@@ -208,6 +224,8 @@ impl<B: MemberApi> Dispatch<B> {
         Ok(Dispatched::InLine(join(task), client))
     }
 
+    /// Reads a range: a large one in a task of its own, and a small one at once if that is
+    /// possible.
     pub fn range(&self, message: Bytes, caller: Option<CallerFuture>) -> Result<Dispatched, Status> {
         let permit = self.byte_permit(&message)?;
         let request: pb::RangeRequest = decode(message.clone())?;
@@ -262,6 +280,7 @@ impl<B: MemberApi> Dispatch<B> {
         Ok((messages, AbortOnDrop(task.abort_handle())))
     }
 
+    /// As [`Self::edge_for`], for a caller that is known already.
     fn edge_of(&self, caller: Option<Caller>) -> Arc<Edge<B>> {
         caller.map_or_else(|| Arc::clone(&self.edge), |caller| Arc::clone(&self.edge).for_caller(caller))
     }
@@ -290,6 +309,8 @@ impl<B: MemberApi> Dispatch<B> {
         })
     }
 
+    /// Takes a request's share of [`WAITING_BYTES_MAX`], or fails if too little is left. A small
+    /// request needs no share, and gets `None`.
     pub fn byte_permit(&self, message: &Bytes) -> Result<Option<OwnedSemaphorePermit>, Status> {
         if message.len() < LARGE_REQUEST_BYTES {
             return Ok(None);
@@ -309,7 +330,8 @@ fn begin<B: MemberApi>(edge: &Edge<B>, method: RpcMethod, request: &Bytes) -> Op
     edge.backend.account().map(|account| Arc::clone(account).begin(method, request))
 }
 
-/// Begins the record of a call that may be a change. It fails if that could not be logged.
+/// Begins the record of a call that may be a change. It refuses a change while the audit log is
+/// required and cannot be written.
 fn begin_change<B: MemberApi>(
     edge: &Edge<B>,
     method: RpcMethod,
@@ -321,6 +343,7 @@ fn begin_change<B: MemberApi>(
     Ok(begin(edge, method, request))
 }
 
+/// Awaits a response, and ends the call's record with it.
 async fn recorded(
     entry: Option<Entry>,
     response: impl Future<Output = Result<Bytes, Status>>,
@@ -332,13 +355,14 @@ async fn recorded(
     response
 }
 
+/// The result of a task. A panic in the task becomes an internal error of the call.
 fn join<T: Send + 'static>(task: JoinHandle<Result<T, Status>>) -> BoxFuture<'static, Result<T, Status>> {
     let failed = |error| Err(Status::internal(format!("synod: the request failed: {error}")));
     Box::pin(task.map(move |joined| joined.unwrap_or_else(failed)))
 }
 
 /// Whether a read may take long enough to delay other calls of its connection. A task of its own
-/// does it then.
+/// does it then. A `limit` of 0 means no limit.
 fn is_large(request: &pb::RangeRequest) -> bool {
     !request.range_end.is_empty() && !(1..=KEYS_AT_ONCE_MAX).contains(&request.limit)
 }

@@ -1,4 +1,7 @@
-//! The requests and the clients that a listener serves.
+//! Decides which requests and which clients a listener serves. These settings are its [`Door`].
+//!
+//! The checks of `Host` and `Origin` protect against web pages that make a browser call this
+//! server. [`routes`](super::routes) applies them to every request without gRPC.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -61,6 +64,7 @@ impl Door {
         matches!(self.scope, Scope::All | Scope::Grpc)
     }
 
+    /// Whether a request without gRPC may use this path.
     pub fn serves(&self, path: &str) -> bool {
         match self.scope {
             Scope::All | Scope::Http => self.access.has_gateway || plain::gateway_route(path).is_none(),
@@ -72,8 +76,9 @@ impl Door {
         }
     }
 
-    /// The refusal of a request by a name that is not this server's. A web page may have made its
-    /// own name point here (CVE-2018-5702). With TLS the certificate prevents that.
+    /// The refusal of a request whose `Host` is not a name of this server; `None` if it may pass. A
+    /// web page may have made its own name point here (CVE-2018-5702). With TLS the certificate
+    /// prevents that.
     pub fn refuse_host(&self, host: Option<&str>) -> Option<Response<Body>> {
         if self.is_tls {
             return None;
@@ -99,7 +104,7 @@ impl Door {
         is_kept_out.then(|| plain::text(StatusCode::FORBIDDEN, refusal))
     }
 
-    /// Waits until the gateway may open another call.
+    /// Waits until the gateway may open another call. Returns `None` at once if there is no limit.
     pub async fn gateway_turn(&self) -> Option<OwnedSemaphorePermit> {
         self.gateway_calls.clone()?.acquire_owned().await.ok()
     }
@@ -111,7 +116,8 @@ impl Door {
         let Ok(origin) = origin.to_str() else { return true };
         let is_named = self.access.origins.as_ref().is_some_and(|origins| origins.contains(origin));
         let host = request.get(header::HOST).and_then(|host| host.to_str().ok());
-        // A program may name any scheme, whatever the listener uses.
+        // A program may name either scheme, whatever the listener uses. So the last argument,
+        // `is_tls`, is `false`, which accepts both.
         !is_named && !host.is_some_and(|host| is_own_origin(origin, host, false))
     }
 

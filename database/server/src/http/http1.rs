@@ -32,8 +32,9 @@ use crate::member_api::MemberApi;
 
 /// Bytes that may be buffered for the head of a request.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// How many times [`Limits::head_timeout`](crate::api::Limits::head_timeout) a connection may take
-/// from one request to the end of the next one's head. Many clients poll every ten seconds.
+/// The time that a connection may take from one request to the end of the next one's head, in
+/// multiples of [`Limits::head_timeout`](crate::api::Limits::head_timeout). Many clients poll every
+/// ten seconds.
 const IDLE_HEAD_TIMEOUTS: u32 = 12;
 
 /// The state that a connection shares with its requests.
@@ -92,6 +93,7 @@ pub async fn serve<B: MemberApi>(gateway: Gateway<B>, stream: Replay<Stream>) ->
         }
     }
 
+    // After the status 101, hyper ends its connection and gives the stream back.
     let upgrade = lock(&session.upgrade).take();
     if let Some((upgrade, call)) = upgrade {
         let stream = TokioIo::new(upgrade.await?);

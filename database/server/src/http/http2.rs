@@ -1,11 +1,12 @@
 //! One client's HTTP/2 connection, served by one task.
 //!
 //! # How it works
-//! Each round writes what it can, reads once, handles everything that was read, and takes the
-//! responses that are ready. A call that needs no waiting is answered right away. All others go to
-//! the member together, at the end of the round ([`MemberApi::hold`]), and wait in one set
-//! ([`Calls::pending`]), which wakes this task once for all that become ready together. So the
-//! batches grow with the load, while the system calls and wake-ups per call become fewer.
+//! The task works in *rounds*. Each round writes what it can, reads once, handles everything that
+//! was read, and takes the responses that are ready. A call that needs no waiting is answered right
+//! away. All others go to the member together, at the end of the round ([`MemberApi::hold`]), and
+//! wait in one set ([`Calls::pending`]), which wakes this task once for all that become ready
+//! together. So the batches grow with the load, while the system calls and wake-ups per call become
+//! fewer.
 //!
 //! # No lost wake-ups
 //! The task sleeps only after a round in which nothing happened ([`Http2Connection::poll`], and
@@ -56,18 +57,20 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Http2Connection<B: MemberApi, S> {
     pub(super) wire: Wire<S>,
     pub(super) calls: Calls<B>,
+    /// The events that were read from the socket, and are not handled yet.
     events: VecDeque<Event>,
+    /// Whether the client was told to go away, because the server stops or the member is stalled.
     is_stopping: bool,
     pub(super) keep_alive_timer: Pin<Box<Sleep>>,
     /// [`Wire::signs_of_life`] when the timer fired last.
     signs_seen: u64,
-    /// A ping was sent when the timer fired last.
+    /// Whether a ping was sent when the timer fired last.
     is_pinged: bool,
 }
 
 impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
-    /// `read` was read from the stream before. `credentials` are those of all calls that bring none
-    /// of their own.
+    /// Creates the server's side of a connection. `read` has the bytes that were already read from
+    /// the stream. `credentials` are those of all calls that bring none of their own.
     pub fn new(dispatch: Arc<Dispatch<B>>, stream: S, read: BytesMut, credentials: Credentials) -> Self {
         let limits = &dispatch.edge.limits;
         let http = Connection::server(synod_grpc::Limits {
@@ -95,7 +98,7 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
     pub async fn run(mut self) -> io::Result<()> {
         let mut result = self.wire.receive(&mut self.events);
         if result.is_ok() {
-            // `ROUNDS_MAX` bounds what one poll does.
+            // The task needs no budget from tokio, because `ROUNDS_MAX` bounds what one poll does.
             result = tokio::task::unconstrained(std::future::poll_fn(|cx| self.poll(cx))).await;
         }
         let is_violation = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
@@ -106,7 +109,8 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         result
     }
 
-    /// Writes the remaining output. With `is_sending` the client may still be sending.
+    /// Writes the remaining output, and shuts the stream down. `is_sending` says that the client
+    /// may still be sending; its input is then read to the end.
     async fn close(mut self, is_sending: bool) -> io::Result<()> {
         std::future::poll_fn(|cx| self.wire.poll_write(cx)).await?;
         let mut stream = self.wire.into_stream();
@@ -118,7 +122,8 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         Ok(())
     }
 
-    /// Runs rounds until one in which nothing happens.
+    /// Runs rounds until one in which nothing happens, or yields after [`ROUNDS_MAX`]. It is ready
+    /// when the connection has ended.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         for _ in 0..ROUNDS_MAX {
             let mut happened = match self.wire.poll_write_once(cx)? {
@@ -147,6 +152,7 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
     fn handle_events(&mut self, cx: &mut Context<'_>) -> bool {
         let Http2Connection { wire, calls, events, .. } = self;
         let backend = Arc::clone(&calls.dispatch.edge.backend);
+        // The member may batch the requests of this round, until this guard is dropped.
         let hold = Hold::new(&*backend);
         let mut happened = false;
         while let Some(event) = events.pop_front() {
@@ -170,12 +176,13 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
         self.is_stopping |= calls.is_sent_away;
         happened |= calls.poll_deadlines(&mut wire.http, cx);
         drop(hold);
+        // The cache of encoded watch events lasts for one round.
         calls.encoded.clear();
         happened
     }
 
-    /// When the timer fires: pings a client that was silent since the last time, and gives up one
-    /// that did not answer the last ping.
+    /// Is ready when the timer has fired. It then pings a client that was silent since the last
+    /// time, and fails if a client did not answer the last ping.
     fn poll_keep_alive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.keep_alive_timer.as_mut().poll(cx));
         let limits = &self.calls.dispatch.edge.limits;
@@ -189,6 +196,7 @@ impl<B: MemberApi, S: AsyncRead + AsyncWrite + Unpin> Http2Connection<B, S> {
             )));
         }
 
+        // This resets the count of frames that request nothing, whose bound stops a flood of them.
         self.wire.http.tick();
         self.is_pinged = is_silent;
         let mut wait = limits.keep_alive_interval;

@@ -28,12 +28,15 @@ const THREAD_NAME: &str = "synod-io";
 
 /// Dropping this ends the threads that it started, with the connections they still have.
 pub struct IoThreads {
+    /// The runtime in which [`IoThreads::new`] was called.
     caller: IoThread,
+    /// The further threads, each with a runtime of its own.
     started: Vec<IoThread>,
 }
 
 struct IoThread {
     runtime: Handle,
+    /// The number of its open connections.
     connections: Arc<AtomicUsize>,
     /// Ends the thread when dropped; `None` for the caller's.
     stop: Option<oneshot::Sender<()>>,
@@ -74,6 +77,8 @@ impl IoThreads {
     {
         let thread = self.with_fewest_connections();
         let count = thread.count_connection();
+        // Only the caller's thread has no `stop`. The socket is registered with its runtime
+        // already.
         if thread.stop.is_none() {
             let served = async move {
                 serve(stream).await;
@@ -82,7 +87,8 @@ impl IoThreads {
             connections.spawn_on(served, &thread.runtime);
             return;
         }
-        // A socket is registered with one runtime, which alone learns of its events.
+        // A socket is registered with one runtime, which alone learns of its events. So it leaves
+        // this one, and is registered again on the other thread.
         let stream = stream.into_std();
         let served = async move {
             match stream.and_then(TcpStream::from_std) {
@@ -94,7 +100,7 @@ impl IoThreads {
         connections.spawn_on(served, &thread.runtime);
     }
 
-    /// Among equals, the caller's thread comes first.
+    /// Skips threads that have died. Among equals, the caller's thread comes first.
     fn with_fewest_connections(&self) -> &IoThread {
         let mut fewest = &self.caller;
         for thread in &self.started {

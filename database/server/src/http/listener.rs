@@ -44,6 +44,7 @@ impl InProcess {
 /// An accepted connection.
 pub(super) enum Accepted {
     Tcp(TcpStream),
+    /// A connection at a socket of the file system, or from within this process.
     File(UnixStream),
 }
 
@@ -127,8 +128,8 @@ impl Listener {
         }
     }
 
-    /// The next connection, and where it comes from. A client on a socket of the file system is on
-    /// this machine.
+    /// The next connection, and the address of its client. A client without TCP is on this machine,
+    /// and gets the loopback address.
     pub(super) async fn accept(&self) -> io::Result<(Accepted, IpAddr)> {
         match &self.socket {
             ListeningSocket::Tcp(socket) => {
@@ -140,6 +141,7 @@ impl Listener {
             }
             ListeningSocket::InProcess(streams) => {
                 let Some(stream) = streams.lock().await.recv().await else {
+                    // Every `InProcess` has been dropped, so no connection can come.
                     return std::future::pending().await;
                 };
                 Ok((Accepted::File(stream), Ipv4Addr::LOCALHOST.into()))

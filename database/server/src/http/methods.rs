@@ -23,7 +23,7 @@ use crate::api::{
 };
 use crate::member_api::{Caller, Credentials, MemberApi, Need, RequestError};
 
-/// More than a request for the status, the members or the alarms has.
+/// A bound that no real request for the status, the members or the alarms exceeds.
 const STATUS_REQUEST_BYTES_MAX: usize = 64;
 
 /// An encoded response message.
@@ -48,8 +48,9 @@ pub enum Handler<B> {
 
 /// The client of a call that may wait for long.
 pub struct WaitingClient {
+    /// A signal that resolves when the client has gone away.
     pub gone: ClientGone,
-    /// When it stops waiting.
+    /// When the client stops waiting; `None` if it has set no timeout.
     pub deadline: Option<Instant>,
 }
 
@@ -57,11 +58,12 @@ pub struct WaitingClient {
 enum Callers {
     Anybody,
     Users,
-    /// Users, unless the member knows of none. It answers without catching up first, because an
-    /// operator needs these calls when there is no leader.
+    /// Users, or anybody if authentication is disabled as far as this member knows. The member
+    /// decides without catching up first, because an operator needs these calls when there is no
+    /// leader.
     KnownUsers,
-    /// Users, and clients without any credentials. As in etcd, locks and elections refuse those at
-    /// the first key.
+    /// Users, and clients without any credentials. As in etcd, a lock or an election refuses such a
+    /// client when it first uses a key.
     UsersOrAnonymous,
     Root,
 }
@@ -82,8 +84,9 @@ macro_rules! in_line {
     };
 }
 
-/// For a change that may wait for a scrub. It must not take effect long after its client has given
-/// up: nobody would start the new voter, and the cluster would have no majority.
+/// The handler of a change of the members that may wait for a scrub: the only voter checks its
+/// store before it gets a second one. The change must not take effect long after its client has
+/// given up: nobody would start the new voter, and the cluster would have no majority.
 macro_rules! while_wanted {
     ($service:ident . $method:ident) => {
         Handler::InLine(|edge, message, client| {
@@ -100,6 +103,8 @@ macro_rules! while_wanted {
     };
 }
 
+/// Defines the functions that look a method up. A row has the form
+/// `method: callers, [gateway paths below /v3/], handler;`.
 macro_rules! table {
     ($($method:ident: $callers:ident, [$($route:literal),*], $handler:expr;)*) => {
         #[test]
@@ -157,7 +162,7 @@ table! {
 
     // The service lets only root change alarms.
     Alarm: KnownUsers, ["maintenance/alarm"], unary!(MaintenanceService.alarm);
-    // Anybody may ask it for a summary.
+    // Anybody may ask for a summary; see `is_summary`.
     Status: KnownUsers, ["maintenance/status"], Handler::Unary(status);
     Defragment: Root, ["maintenance/defragment"], unary!(MaintenanceService.defragment);
     Hash: Root, ["maintenance/hash"], unary!(MaintenanceService.hash);
@@ -252,8 +257,8 @@ pub fn is_summary(method: RpcMethod, message: &[u8]) -> bool {
     method == RpcMethod::Status && SummaryRequest::decode(message).is_ok_and(|request| request.summary)
 }
 
-/// Whether a call only reads what a summary has too. Earlier versions of Synod's commands and pages
-/// make these calls without a login, so they are not refused.
+/// Whether a call only reads facts that a summary shows to anybody. Earlier versions of Synod's
+/// commands and pages make these calls without a login, so they are not refused.
 pub fn is_for_status(method: RpcMethod, message: &[u8]) -> bool {
     let lists = |request: AlarmRequest| request.action == AlarmAction::Get as i32;
     if message.len() > STATUS_REQUEST_BYTES_MAX {
@@ -351,6 +356,7 @@ pub fn encode(response: Result<impl Message, Status>) -> Result<Bytes, Status> {
     Ok(response?.encode_to_vec().into())
 }
 
+/// Answers the method Status: with a summary if the request has Synod's field for that.
 fn status<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     Box::pin(async move {
         if decode::<SummaryRequest>(message)?.summary {
@@ -361,6 +367,7 @@ fn status<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     })
 }
 
+/// Answers gRPC's health check. A member that sends its clients away counts as not serving.
 fn check_health<B: MemberApi>(edge: Arc<Edge<B>>, message: Bytes) -> ResponseFuture {
     Box::pin(async move {
         let response = HealthService(edge.signals.clone()).check(decode(message)?).await;

@@ -4,12 +4,17 @@
 //! A connection is a task: the TLS handshake, a look at the first bytes (`sniff`), then HTTP. A
 //! request goes straight from HTTP to its service (`dispatch`), with no layers between.
 //!
+//! The services' shared state is the [`Edge`]. The member behind them is their *backend*. A
+//! listener's settings are its *door* (`door`), and a request without gRPC is called *plain*
+//! (`plain`, `routes`).
+//!
 //! # What a hostile client can cost
-//! Until its protocol is known: a task, a few bytes, and [`Limits::head_timeout`]. After that, what
-//! [`Limits`] lists, at no other client's expense. A connection that sends half a frame is pinged
-//! and closed. One that resets streams faster than they are served is closed by HTTP/2's own
-//! bounds. Of many large requests that are begun and never completed, the latest are refused.
-//! Connections beyond [`Limits::connections_max`] are closed at once.
+//! Until its protocol is known, a connection costs a task and a few bytes, for a bounded time
+//! ([`Limits::handshake_timeout`], [`Limits::head_timeout`]). After that it costs what [`Limits`]
+//! lists, at no other client's expense. A connection that sends half a frame is pinged and closed.
+//! One that resets streams faster than they are served is closed by HTTP/2's own bounds. Of many
+//! large requests that are begun and never completed, the latest are refused. Connections beyond
+//! [`Limits::connections_max`] are closed at once.
 //!
 //! # Shutdown
 //! No more connections are accepted, streaming calls end with "server stopped", and open requests
@@ -108,6 +113,7 @@ pub async fn serve<B: MemberApi>(
     });
     let permits = Arc::new(Semaphore::new(edge.limits.connections_max.min(Semaphore::MAX_PERMITS)));
     let threads = Arc::new(IoThreads::new(options.threads));
+    // The watchdog checks these threads too.
     edge.metrics.health.io_threads().extend(threads.started());
     let dispatch = Arc::new(Dispatch::new(edge));
 
@@ -146,10 +152,10 @@ pub async fn serve<B: MemberApi>(
 struct Acceptor<B: MemberApi> {
     listener: Listener,
     dispatch: Arc<Dispatch<B>>,
-    /// One for each connection.
+    /// Each open connection holds a permit. All listeners share them.
     permits: Arc<Semaphore>,
     threads: Arc<IoThreads>,
-    /// See [`AuthOptions`].
+    /// Whether the common name in a client's certificate is its user; see [`AuthOptions`].
     certificate_users: bool,
 }
 
@@ -192,6 +198,7 @@ impl<B: MemberApi> Acceptor<B> {
                 Accepted::Tcp(stream) => {
                     threads.spawn(stream, &mut connections, |stream| serve(Accepted::Tcp(stream)))
                 }
+                // A connection over a Unix socket stays on this runtime.
                 file => {
                     connections.spawn(serve(file));
                 }
@@ -207,7 +214,8 @@ impl<B: MemberApi> Acceptor<B> {
     }
 }
 
-/// Sets `leaderless` while there has been no leader for [`LEADERLESS_TIMEOUTS_MAX`]. Never ends.
+/// Sets `leaderless` while there has been no leader for [`LEADERLESS_TIMEOUTS_MAX`] election
+/// timeouts. Never ends.
 async fn watch_leader<B: MemberApi>(
     backend: &B,
     election_timeout: Duration,
@@ -219,7 +227,9 @@ async fn watch_leader<B: MemberApi>(
         let lacks_leader = backend.has_joined() && backend.position().leader.is_none();
         leaderless_timeouts = if lacks_leader { leaderless_timeouts + 1 } else { 0 };
         let is_lost = leaderless_timeouts >= LEADERLESS_TIMEOUTS_MAX;
-        // It is repeated for the streams that began under a leader who came and went since.
+        // The connections are notified at every tick while the flag is set, and not only at the
+        // first. A leader may have come and gone between two ticks, and streams may have begun
+        // under it.
         leaderless.send_if_modified(|published| {
             let was_lost = *published;
             *published = is_lost;

@@ -4,10 +4,13 @@
 //!
 //! `/health` and `/readyz` do a linearizable read, with a timeout; `/livez` and `serializable=true`
 //! read this member's own state. All of them fail while a part of the member is stalled
-//! ([`crate::health`]), and then read nothing: the disk may hang. The alarm CORRUPT fails
-//! `/health`, but not `/livez`: a restart does not repair it. Unlike in etcd it fails `/readyz`
-//! only on the members that refuse clients because of it, so that a load balancer keeps the others.
-//! Damage that a read has found in the store counts like that alarm, on this member alone.
+//! ([`crate::health`]), and then read nothing: the disk may hang.
+//!
+//! The alarm CORRUPT fails `/health`, but not `/livez`: a restart does not repair it. Unlike in
+//! etcd it fails `/readyz` only on the members that refuse clients because of it, so that a load
+//! balancer keeps the others. Damage that a read has found in the store counts like that alarm, on
+//! this member alone. So the check `data_corruption` fails for damage only while the member sends
+//! its clients away (*sheds* them).
 
 use std::io::Write as _;
 
@@ -23,12 +26,14 @@ use crate::api::{Edge, errors};
 use crate::member_api::{Alarm, AlarmKind, Consistency, MemberApi, MoveApi};
 use crate::metrics::{CONTENT_TYPE, Metrics};
 
-/// A check of `/livez` or `/readyz`.
+/// A check of `/livez`, `/readyz` or `/writez`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
-    /// etcd has no such check.
+    /// No part of the member is stalled. etcd has no such check.
     Progress,
-    /// Nor this one. Whoever replaces disks one by one must wait until each has its shards again.
+    /// The member has its own shards, and is not cut off from the replicas of the others. etcd has
+    /// no such check. An operator who replaces disks one by one must wait until each has its shards
+    /// again.
     Shards,
     DataCorruption,
     SerializableRead,
@@ -53,7 +58,8 @@ impl Check {
         Check::LinearizableRead,
         Check::NonLearner,
     ];
-    /// A standby's linearizable read would ask its primary, and may take long to fail.
+    /// The checks of `/writez`. `TakesChanges` comes early and ends the probe if it fails, because
+    /// a standby's linearizable read would ask its primary, and may take long to fail.
     const WRITABLE: &[Check] = &[
         Check::Progress,
         Check::TakesChanges,
@@ -118,6 +124,7 @@ impl Check {
     }
 }
 
+/// Answers a request for one of this module's paths, and any other with 404.
 pub async fn respond<B: MemberApi>(edge: &Edge<B>, call: &PlainCall) -> Response<Body> {
     let PlainCall { method, uri, headers } = call;
     let path = uri.path();
@@ -160,17 +167,21 @@ async fn health<B: MemberApi>(edge: &Edge<B>, uri: &Uri) -> Response<Body> {
     }
 }
 
+/// The checks of `/health`. The error is the `reason` in its response.
 async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: bool) -> Result<(), String> {
     check_progress(edge).map_err(|complaint| format!("STALLED {complaint}"))?;
+    // An alarm counts unless the query excludes it, as in `exclude=NOSPACE`.
     let counts = |kind: AlarmKind| values(uri, "exclude").all(|excluded| excluded != kind.to_string());
     if let Some(alarm) = edge.backend.alarms().iter().find(|alarm| counts(alarm.kind)) {
         return Err(format!("ALARM {}", alarm.kind));
     }
-    // Raising the alarm needs a leader, and members that all know alarms.
+    // A full disk fails the probe even without the alarm. Raising the alarm needs a leader, and
+    // members whose versions all know alarms.
     if counts(AlarmKind::NoSpace) && edge.backend.diagnosis().is_some_and(|member| member.is_disk_full()) {
         return Err(format!("ALARM {}", AlarmKind::NoSpace));
     }
-    // The serializable form is a liveness probe, and a restart would lose the waiting lines.
+    // An audit log that is required and cannot be written fails only the linearizable form. The
+    // serializable form is a liveness probe, and a restart would lose the log's waiting lines.
     if !serializable && let Some(refusal) = edge.backend.account().and_then(|account| account.audit_refusal())
     {
         return Err(refusal);
@@ -187,7 +198,8 @@ async fn check_health<B: MemberApi>(edge: &Edge<B>, uri: &Uri, serializable: boo
     read(edge, consistency).await.map_err(|error| format!("RANGE ERROR:{error}"))
 }
 
-/// `rest` is what follows the probe's name: nothing for all checks, or `/` and a check's name.
+/// Runs the checks of a probe, and reports their results. `rest` is what follows the probe's name
+/// in the path: nothing for all checks, or `/` and a check's name.
 async fn checks<B: MemberApi>(
     edge: &Edge<B>,
     probe: &'static str,
@@ -210,12 +222,14 @@ async fn checks<B: MemberApi>(
         let result = check.run(edge).await;
         count_check(&edge.metrics, probe, check, result.is_ok());
         match result {
-            // The list of a healthy member is etcd's.
+            // These two checks are not listed if they pass, so that a healthy member shows the same
+            // list as etcd.
             Ok(()) if matches!(check, Check::Progress | Check::Shards) && rest.is_empty() => {}
             Ok(()) => report.push_str(&format!("[+]{} ok\n", check.name())),
             Err(error) => {
                 status = StatusCode::SERVICE_UNAVAILABLE;
                 report.push_str(&format!("[-]{} failed: {error}\n", check.name()));
+                // The reads that follow could hang, or take long to fail.
                 if matches!(check, Check::Progress | Check::TakesChanges) {
                     break;
                 }
@@ -234,6 +248,7 @@ fn count_check(metrics: &Metrics, probe: &'static str, check: Check, has_passed:
     let name = ("name", check.name());
     let kind = ("type", probe);
     metrics.check_results.get_or_create(&[name, kind]).set(i64::from(has_passed));
+    // The other result's counter gets 0 added, so that both series exist from the first check on.
     for (status, applies) in [("success", has_passed), ("error", !has_passed)] {
         metrics.checks.get_or_create(&[name, ("status", status), kind]).inc_by(u64::from(applies));
     }
@@ -271,7 +286,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
     })
 }
 
-/// The fastest level, because clients wait for this thread.
+/// Compresses at the fastest level, because other clients wait for this thread.
 fn gzip(text: &str) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("a vector takes all")

@@ -22,6 +22,7 @@ pub async fn respond<B: MemberApi>(gateway: &Gateway<B>, call: &PlainCall, input
     // As in etcd, the ports for metrics and for gRPC alone are not for web pages.
     let is_for_pages = matches!(door.scope, Scope::All | Scope::Http);
     let mut response = if is_for_pages && call.method == Method::OPTIONS {
+        // A browser's preflight request needs only the fields that are added below.
         Response::default()
     } else {
         route(gateway, call, input).await

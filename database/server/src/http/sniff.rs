@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// The first byte of every TLS connection, and of no HTTP request.
 pub const TLS_HANDSHAKE: u8 = 0x16;
-/// Bytes that are read ahead in search of the end of the input.
+/// The number of kept bytes at which [`Replay::poll_end`] stops reading ahead.
 const AHEAD_BYTES_MAX: usize = 4 * 1024;
 
 /// A connection of any kind. One type for all of them lets the compiler build HTTP once, and costs

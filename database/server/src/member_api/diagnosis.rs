@@ -10,10 +10,12 @@ use crate::proto::summary::FullSummaryResponse;
 /// The requests of the service Scrub, and the facts for probes and summaries.
 #[doc(hidden)]
 pub trait DiagnosisApi: Send + Sync {
-    /// Begins a pass over all files, or reports on one.
+    /// Reports on the pass with the request's number. The number 0 requests a new pass over all
+    /// files.
     fn scrub(&self, request: PassRequest) -> BoxFuture<'_, Result<PassResponse, RequestError>>;
 
-    /// Takes lost keys from a backup or a standby, or only lists them.
+    /// Takes lost keys that `synod repair` offers from a backup or a standby. If the offer has
+    /// none, this only lists what is lost.
     fn take_offer(&self, offer: Offer) -> BoxFuture<'_, Result<Receipt, RequestError>>;
 
     /// Whether the member refuses puts because of its disk, with or without an alarm.

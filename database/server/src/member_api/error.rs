@@ -58,8 +58,8 @@ pub enum RequestError {
     Internal(String),
     #[error("the member has not joined its cluster yet")]
     NotJoined,
-    /// It follows the last piece of a valid snapshot of a damaged store, and has a line for each
-    /// part that is left out.
+    /// The snapshot is valid, but the store is damaged. This error follows the snapshot's last
+    /// piece, and its text has a line for each part that is left out.
     #[error("the snapshot lacks {0}")]
     LeftOut(String),
     #[error("users, roles and shards cannot be changed here until the move is finished")]

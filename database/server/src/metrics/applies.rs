@@ -18,12 +18,16 @@ const FIRST_BOUND: f64 = 0.0001;
 const BUCKETS: usize = 20;
 
 /// The histograms of `etcd_server_apply_duration_seconds`, in the order of [`Tally::operations`].
+/// Each kind has one for its failures, and then one for its successes.
 #[derive(Debug, Default)]
 pub(crate) struct ApplyDurations(Mutex<[[Series; 2]; Tally::OPERATIONS.len()]>);
 
+/// One histogram.
 #[derive(Clone, Copy, Debug, Default)]
 struct Series {
+    /// The sum of all durations.
     seconds: f64,
+    /// The operations in each bucket. The last bucket has no bound.
     counts: [u64; BUCKETS + 1],
 }
 
@@ -68,6 +72,7 @@ impl Collector for ApplyDurations {
     }
 }
 
+/// The upper bounds of all buckets, in seconds.
 fn bounds() -> impl Iterator<Item = f64> {
     std::iter::successors(Some(FIRST_BOUND), |bound| Some(bound * 2.0)).take(BUCKETS).chain([f64::INFINITY])
 }

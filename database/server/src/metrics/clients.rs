@@ -15,13 +15,13 @@ use super::encode_counters;
 const VERSIONS_MAX: usize = 16;
 const VERSION_BYTES_MAX: usize = 32;
 
-/// Unary calls, and streams.
+/// The number of unary calls, and that of streams.
 type Calls = [AtomicU64; 2];
 
 /// The counters of `etcd_server_client_requests_total`.
 #[derive(Debug, Default)]
 pub(super) struct ClientVersions {
-    /// The array is filled from the front.
+    /// The versions with their counts. The array is filled from the front.
     versions: [(OnceLock<String>, Calls); VERSIONS_MAX],
     other: Calls,
 }
@@ -33,8 +33,11 @@ impl ClientVersions {
         calls[usize::from(is_stream)].fetch_add(1, Ordering::Relaxed);
     }
 
+    /// The counts of a version. A new version takes the first free place; `None` if there is none,
+    /// or if the version cannot be a label.
     fn find(&self, version: &[u8]) -> Option<&Calls> {
         for (name, calls) in &self.versions {
+            // Another thread may fill a free place first, so its name is compared in any case.
             let name = match name.get() {
                 Some(name) => name,
                 None => {

@@ -1,9 +1,10 @@
 //! Prometheus' text format 0.0.4, in the form that Go's client library gives it.
 //!
-//! The library here writes OpenMetrics, where the names of a counter's samples end with `_total`
-//! and the name of its family does not. The older format has one name for both. Scripts and queries
-//! also rely on Go's habits: families and series are sorted, a family without series is left out,
-//! and `le` is the last label and has no `.0`.
+//! The crate `prometheus_client` writes OpenMetrics, and this module rewrites that text. In
+//! OpenMetrics the names of a counter's samples end with `_total` and the name of its family does
+//! not. The older format has one name for both. Scripts and queries also rely on Go's habits:
+//! families and series are sorted, a family without series is left out, and `le` is the last label
+//! and has no `.0`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ const COUNTERS: [&str; 7] = [
     "process_cpu_seconds_total",
 ];
 
+/// A metric with all its series. `samples` has their lines.
 #[derive(Default)]
 struct Family<'t> {
     help: &'t str,
@@ -33,11 +35,13 @@ struct Family<'t> {
     samples: Vec<Cow<'t, str>>,
 }
 
+/// The text of `/metrics`.
 pub fn encode(registry: &Registry) -> String {
     let mut open_metrics = String::new();
     text::encode(&mut open_metrics, registry).expect("writing to a string does not fail");
     let mut out = String::with_capacity(open_metrics.len());
     for (name, Family { help, kind, mut samples }) in families(&open_metrics) {
+        // Sorting the lines as text would put a histogram's buckets out of order.
         if kind != "histogram" {
             samples.sort_unstable();
         }
@@ -73,7 +77,7 @@ fn families(open_metrics: &str) -> BTreeMap<String, Family<'_>> {
     families.into_iter().filter(|(_, family)| !family.samples.is_empty()).collect()
 }
 
-/// Rewrites the sample of a bucket; `None` for other samples.
+/// The sample of a bucket with the label `le` at the end, in Go's form; `None` for other samples.
 fn bucket(line: &str) -> Option<String> {
     let (name, rest) = line.split_once("{le=\"")?;
     let (bound, rest) = rest.split_once('"')?;

@@ -6,7 +6,8 @@ use crate::proto::summary::Link;
 use crate::version::{EtcdVersion, FEATURE_GATES, VERSION};
 
 impl Metrics {
-    /// Updates the metrics that mirror the node's state.
+    /// Updates the metrics that mirror the node's state. If `status` is `None`, the metrics that
+    /// come from it keep their last values.
     pub fn observe(&self, identity: Identity, position: Position, status: Option<&Status>) {
         self.observe_as(EtcdVersion::default(), identity, position, status);
     }
@@ -54,6 +55,7 @@ impl Metrics {
             family.clear();
         }
         for &Link { peer, round_trip_seconds, phi, sync_seconds, clock_offset_seconds, via, .. } in links {
+            // The order is that of `families`. `via` is 0 for a link without a detour.
             let values =
                 [round_trip_seconds, phi, sync_seconds, clock_offset_seconds, Some(f64::from(via != 0))];
             for (family, value) in families.iter().zip(values) {

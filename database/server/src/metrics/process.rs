@@ -45,8 +45,9 @@ fn limit(limits: &str, name: &str) -> u64 {
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(u64::MAX)
 }
 
-/// Processor time (user and system) and start time. The fields are counted from the last bracket,
-/// since the command's name before it may contain spaces and brackets.
+/// The processor time (user and system) and the start time since the boot, both in ticks. The
+/// fields are counted from the last bracket, since the command's name before it may contain spaces
+/// and brackets.
 fn ticks(stat: &str) -> Option<(f64, f64)> {
     let (_, after_name) = stat.rsplit_once(')')?;
     let fields: Vec<&str> = after_name.split_whitespace().collect();
@@ -55,6 +56,7 @@ fn ticks(stat: &str) -> Option<(f64, f64)> {
     Some((processor_ticks, field(START_TICKS_FIELD)?))
 }
 
+/// The time of the machine's boot from `/proc/stat`, in seconds since 1970.
 fn boot_seconds(stat: &str) -> Option<f64> {
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }

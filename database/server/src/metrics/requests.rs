@@ -74,11 +74,13 @@ impl Collector for RequestDurations {
     }
 }
 
-/// A histogram whose finite bounds double.
+/// A histogram with `BOUNDS` finite upper bounds, which double from `FIRST_MICROS` microseconds on.
 #[derive(Debug)]
 struct Series<const FIRST_MICROS: u64, const BOUNDS: usize> {
+    /// The sum of all durations.
     nanos: AtomicU64,
     counts: [AtomicU64; BOUNDS],
+    /// The number of durations above the last finite bound.
     beyond: AtomicU64,
 }
 
@@ -92,11 +94,14 @@ impl<const FIRST_MICROS: u64, const BOUNDS: usize> Default for Series<FIRST_MICR
 impl<const FIRST_MICROS: u64, const BOUNDS: usize> Series<FIRST_MICROS, BOUNDS> {
     fn observe(&self, took: Duration) {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        // The first bucket whose bound is not below the duration: log2(duration / first bound),
+        // rounded up.
         let bucket = nanos.div_ceil(FIRST_MICROS * 1_000).next_power_of_two().trailing_zeros();
         self.counts.get(bucket as usize).unwrap_or(&self.beyond).fetch_add(1, Ordering::Relaxed);
         self.nanos.fetch_add(nanos, Ordering::Relaxed);
     }
 
+    /// The upper bound of each bucket in seconds, with its count.
     fn buckets(&self) -> Vec<(f64, u64)> {
         let bounds = (0..BOUNDS).map(|bucket| (FIRST_MICROS << bucket) as f64 / 1e6).chain([f64::INFINITY]);
         let counts = self.counts.iter().chain([&self.beyond]).map(|count| count.load(Ordering::Relaxed));

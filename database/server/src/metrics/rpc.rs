@@ -63,16 +63,18 @@ type Labels = [(&'static str, &'static str); 3];
 pub struct RpcMetrics {
     methods: Arc<Methods>,
     clients: Arc<ClientVersions>,
-    /// It is set only with `--metrics=extensive`.
+    /// The histograms of the calls' durations. They exist only with `--metrics=extensive`.
     seconds: OnceLock<SecondsFamily>,
 }
 
+/// The counts of all methods, from which the `grpc_server_` counters are made at each scrape.
 #[derive(Debug, Default)]
 struct Methods {
     calls: Mutex<Vec<(Rpc, Arc<Calls>)>>,
     streams: Streams,
 }
 
+/// The counts of one method.
 #[derive(Debug, Default)]
 struct Calls {
     started: Count,
@@ -149,7 +151,7 @@ impl RpcMetrics {
         self.clients.count(version, is_stream);
     }
 
-    /// The successful calls about keys, leases, locks and elections.
+    /// The number of successful calls about keys, leases, locks and elections.
     pub(crate) fn answered(&self) -> u64 {
         const SERVICES: [&str; 4] =
             ["etcdserverpb.KV", "etcdserverpb.Lease", "v3lockpb.Lock", "v3electionpb.Election"];
@@ -175,7 +177,7 @@ impl Methods {
             (_, "RangeStream") => (started, streams.range_responses.get()),
             (_, "Record") => (started, streams.record_responses.get()),
             (_, "Observe") => (started, streams.observe_responses.get()),
-            // It sends the present health, and nothing more until the server stops.
+            // Only the first response of each call is counted, which has the health at its start.
             ("grpc.health.v1.Health", "Watch") => (started, started),
             _ => (started, calls.handled[Code::Ok as usize].get()),
         }

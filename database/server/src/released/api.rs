@@ -102,6 +102,7 @@ pub fn auth_status(error: AuthError) -> Status {
     BackendError::Auth(error).into()
 }
 
+/// Gives the pieces of a response the former error type.
 fn adapt(message: range_pieces::RangeMessage) -> Result<RangeMessage, Status> {
     Ok(match message {
         range_pieces::RangeMessage::Whole(bytes) => RangeMessage::Whole(bytes),

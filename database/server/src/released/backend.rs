@@ -28,6 +28,7 @@ pub use crate::member_api::{
 
 pub(super) type Pieces = mpsc::Receiver<Result<Bytes, BackendError>>;
 
+/// The return type of an asynchronous method with this value.
 macro_rules! future {
     ($value:ty) => { impl Future<Output = Result<$value, BackendError>> + Send };
 }

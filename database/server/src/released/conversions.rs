@@ -1,4 +1,8 @@
-//! Turns each of the two interfaces into the other.
+//! Converts between the former interface ([`Backend`], [`Frozen`], [`BackendError`]) and the
+//! present one ([`MemberApi`], [`RangeView`], [`RequestError`]).
+//!
+//! Both directions are needed. A user's own `Backend` must work as a `MemberApi` behind the
+//! services, and the real member must still be a `Backend` for the programs that call it.
 
 use std::sync::Arc;
 use std::thread;
@@ -23,7 +27,9 @@ use crate::proto::inspect::RecordRequest;
 use crate::proto::shards::{ListRequest, ListResponse};
 use crate::proto::summary::Link;
 
-/// Defines the methods that differ only in their errors. They call those of `$other` on `$inner`.
+/// Defines the methods that both traits have, and that differ only in their errors. Each calls the
+/// method of the same name in the trait `$other`, on `$inner(self)`, and converts its error to
+/// `$error`. The first rule lists the methods, and the second one writes them.
 macro_rules! common_methods {
     ($other:ident, $inner:path, $error:ty) => {
         common_methods! {
@@ -156,6 +162,7 @@ impl Backend for MemberBackend {
 /// A view of one interface, as a view of the other.
 pub struct Adapted<V: ?Sized>(pub Box<V>);
 
+/// Implements the trait `$this`, whose error is `$error`, for a wrapped view of the trait `$other`.
 macro_rules! view {
     ($this:ident for $other:ident, $error:ty) => {
         impl $this for Adapted<dyn $other> {

@@ -1,4 +1,7 @@
 //! A call to this server's own gRPC services, over a pipe in memory.
+//!
+//! Each call of the gateway has an HTTP/2 connection of its own. A task serves the far end of the
+//! pipe like the connection of any gRPC client, and [`Call`] is the near end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +19,7 @@ use crate::http::http2::Http2Connection;
 use crate::http::sniff::Stream;
 use crate::member_api::{Credentials, MemberApi};
 
-/// Bytes in the pipe.
+/// The capacity of the pipe. No further request is sent while as many bytes wait for it.
 const PIPE_BYTES: usize = 64 * 1024;
 const USER_AGENT: &str = "gateway";
 
@@ -24,9 +27,13 @@ const USER_AGENT: &str = "gateway";
 pub struct Call {
     wire: Wire<DuplexStream>,
     stream: StreamId,
+    /// The events that were read from the pipe, and are not handled yet.
     events: VecDeque<Event>,
+    /// The response data, which is split into messages.
     messages: Messages,
+    /// The final status; `None` until the call has ended.
     status: Option<Status>,
+    /// The task that serves the far end of the pipe.
     server: JoinHandle<()>,
 }
 
@@ -39,6 +46,7 @@ impl Call {
         message: &[u8],
     ) -> Call {
         let (client, server) = duplex(PIPE_BYTES);
+        // The token is that of the whole connection, so the call's head does not need it.
         let credentials = Credentials { token: metadata.token, common_name: None };
         let server: Stream = Box::new(server);
         let connection = Http2Connection::new(Arc::clone(dispatch), server, BytesMut::new(), credentials);
@@ -71,7 +79,7 @@ impl Call {
         self.wire.http.message(self.stream, |out| out.extend_from_slice(message));
     }
 
-    /// No more request messages follow.
+    /// Tells the service that no more request messages follow.
     pub fn end_requests(&mut self) {
         self.wire.http.end_data(self.stream);
     }
@@ -96,6 +104,7 @@ impl Call {
             }
             // After a failed write the pipe may still hold the last responses and the status.
             let _ = self.wire.poll_write(cx);
+            // A read of 0 bytes is the end of the pipe.
             if !matches!(ready!(self.wire.poll_read(cx, &mut self.events)), Ok(1..)) {
                 let closed = "synod: the connection to this server's services ended";
                 return Poll::Ready(Err(Status::unavailable(closed)));

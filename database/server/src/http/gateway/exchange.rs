@@ -1,8 +1,8 @@
 //! One call through the gateway: JSON requests go in and JSON responses come out, until either
 //! side ends the call or its deadline passes.
 //!
-//! A request is read only when the service has room for it, and a response is made only when the
-//! caller requests it. So a slow side holds the other one back.
+//! A request is read only when the service has room for it, and a response is made only when
+//! [`Exchange::next`] is called. So a slow side holds the other one back.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -30,10 +30,13 @@ use crate::proto::descriptor;
 pub struct Exchange {
     call: Call,
     method: RpcMethod,
+    /// The type of the response messages.
     output: MessageDescriptor,
     /// The requests, until the last one has been read.
     requests: Option<Requests>,
+    /// A timer for the deadline, if the call has one.
     timer: Option<Pin<Box<Sleep>>>,
+    /// The call's permit, if the number of the gateway's calls is limited.
     _turn: Option<OwnedSemaphorePermit>,
 }
 
@@ -95,6 +98,8 @@ impl Exchange {
             }
             loop {
                 self.forward_requests(cx)?;
+                // Polling for a response also writes the queued requests. If that makes room, the
+                // loop forwards more requests at once, because their input has not been polled.
                 let was_full = !self.call.has_room();
                 let response = self.call.poll_next(cx);
                 let has_new_room = was_full && self.call.has_room();
@@ -111,7 +116,8 @@ impl Exchange {
     fn forward_requests(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         let Some(requests) = &mut self.requests else { return Ok(()) };
         if self.method.kind() != Kind::BidiStream {
-            // Unread input would hide from the connection that the client has left.
+            // The only request has been sent. The rest of the body is discarded, because unread
+            // input would hide from the connection that the client has left.
             if requests.poll_discard(cx).is_ready() {
                 self.requests = None;
             }

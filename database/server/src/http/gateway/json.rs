@@ -12,8 +12,8 @@ use tonic::Status;
 
 use crate::api::Limits;
 
-/// A larger response is written on another thread. This one also serves other clients, and may
-/// carry the messages between members.
+/// The largest response that is converted to JSON on the connection's thread. That thread also
+/// serves other clients, and may carry the messages between members.
 const INLINE_BYTES_MAX: usize = 256 * 1024;
 
 /// The largest request in JSON: base64 is a third longer than its bytes, and fields have names.
@@ -21,7 +21,7 @@ pub fn request_bytes_max(limits: &Limits) -> usize {
     limits.message_bytes_max() * 2
 }
 
-/// Encodes a request.
+/// Converts a request from JSON to an encoded protocol message of the type `message`.
 ///
 /// # Errors
 /// `InvalidArgument` for a value that does not fit its field.

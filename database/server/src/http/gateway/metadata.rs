@@ -34,7 +34,8 @@ impl Metadata {
     }
 }
 
-/// The deadline that `Grpc-Timeout` sets. As in etcd, zero sets none, and a negative one is over.
+/// The deadline that `Grpc-Timeout` sets. As in etcd, a timeout of zero sets none, and a negative
+/// one has expired already.
 ///
 /// # Errors
 /// `InvalidArgument` if the value is not a number with a unit.
@@ -47,13 +48,14 @@ pub fn deadline(headers: &HeaderMap, now: Instant) -> Result<Option<Instant>, St
             "invalid grpc-timeout: {found}: expected a number and one of the units H, M, S, m, u, n, as in 5S"
         ))
     };
-    // Unlike gRPC the gateway takes more than eight digits.
+    // Unlike gRPC the gateway takes more than eight digits. So gRPC's parser only gives the length
+    // of one unit, and the count is parsed here.
     let unit = parse_timeout(&[b'1', *unit]).ok_or_else(invalid)?;
     let count: i64 = str::from_utf8(count).ok().and_then(|count| count.parse().ok()).ok_or_else(invalid)?;
     if count == 0 {
         return Ok(None);
     }
-    // A timeout that overflows would take centuries.
+    // A timeout that overflows would take centuries, so it counts as none.
     let nanoseconds = u64::try_from(unit.as_nanos() * u128::from(count.max(0).unsigned_abs())).ok();
     Ok(nanoseconds.map(|nanoseconds| now + Duration::from_nanos(nanoseconds)))
 }

@@ -5,8 +5,8 @@
 //! certificate does not identify a user here, as in etcd. The JSON form of requests and responses
 //! follows from the protocol files ([`json`]).
 //!
-//! The responses of streaming calls are objects `{"result":…}`, one a line. Their requests may be
-//! several objects, which are read as they come. Every route also takes a [`websocket`].
+//! The responses of streaming calls are objects `{"result":…}`, one on each line. Their requests
+//! may be several objects, which are read as they come. Every route also takes a [`websocket`].
 
 mod call;
 mod exchange;
@@ -47,7 +47,7 @@ pub fn is_open_ended(path: &str) -> bool {
     matches!(find(path), Some(RpcMethod::Watch | RpcMethod::Lock | RpcMethod::Campaign | RpcMethod::Observe))
 }
 
-/// The services, as one listener offers them without gRPC.
+/// The services, as one connection offers them without gRPC.
 pub struct Gateway<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
     pub door: Door,
@@ -88,7 +88,7 @@ impl<B: MemberApi> Gateway<B> {
         method.kind() != Kind::BidiStream && announced.is_some_and(|bytes: u64| bytes > bytes_max as u64)
     }
 
-    /// Makes a call, and waits for its first response.
+    /// Makes a call, and waits for its first response, because that decides the HTTP status.
     async fn call(&self, path: &str, metadata: Metadata, deadline: Option<Instant>, input: Input) -> Answer {
         let Some(method) = find(path) else {
             return Answer::refusal(&Status::not_found("Not Found"), false);
@@ -105,6 +105,7 @@ impl<B: MemberApi> Gateway<B> {
         match first.await {
             Ok(Some((first, exchange))) if is_stream => Answer::stream(first, exchange),
             Ok(Some((response, _))) => Answer::Whole(StatusCode::OK, response),
+            // The stream has ended without any response.
             Ok(None) if is_stream => Answer::Stream(iter([]).boxed()),
             Ok(None) => Answer::refusal(&Status::internal("synod: the call has no response"), false),
             Err(status) => Answer::refusal(&status, is_stream),
@@ -114,13 +115,16 @@ impl<B: MemberApi> Gateway<B> {
 
 /// The JSON objects that answer a call.
 enum Answer {
+    /// One object: the response of a unary call, or an error before the first response.
     Whole(StatusCode, String),
+    /// The objects of a streaming call, with the status 200. A later error is the last object.
     Stream(BoxStream<'static, String>),
 }
 
 impl Answer {
     fn stream(first: String, exchange: Exchange) -> Answer {
         let result = |response: String| format!(r#"{{"result":{response}}}"#);
+        // The state is `None` after an error, which ends the stream.
         let rest = unfold(Some(exchange), move |exchange| async move {
             let mut exchange = exchange?;
             match exchange.next().await.transpose()? {
@@ -131,6 +135,7 @@ impl Answer {
         Answer::Stream(iter([result(first)]).chain(rest).boxed())
     }
 
+    /// An error as the only object. Streaming calls have a form of their own for errors.
     fn refusal(status: &Status, is_stream: bool) -> Answer {
         let error = if is_stream { stream_error(status) } else { unary_error(status) };
         Answer::Whole(http_status(status.code()), error)
@@ -159,14 +164,15 @@ impl Answer {
     }
 }
 
-/// Clients of etcd 3.5 read `error`, later ones `message`. Scripts match the order of the fields.
+/// The JSON of a unary call's error. Clients of etcd 3.5 read `error`, later ones `message`.
+/// Scripts match the order of the fields.
 fn unary_error(status: &Status) -> String {
     let code = status.code() as i32;
     let text = json!(status.message());
     format!(r#"{{"error":{text},"code":{code},"message":{text}}}"#)
 }
 
-/// Clients of etcd 3.5 read `grpc_code`, later ones `code`.
+/// The JSON of a streaming call's error. Clients of etcd 3.5 read `grpc_code`, later ones `code`.
 fn stream_error(status: &Status) -> String {
     let code = status.code() as i32;
     let text = json!(status.message());

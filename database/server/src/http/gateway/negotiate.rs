@@ -1,5 +1,9 @@
 //! `Authorization: Negotiate` (RFC 4559): a request with a Kerberos ticket logs in, and then runs
 //! with the token of that login.
+//!
+//! The *offer* is the client's `Authorization` field with the ticket. The server answers in
+//! `WWW-Authenticate`: with a *challenge* if the status is 401, and otherwise with the *reply* of a
+//! successful login, which proves the member to the client.
 
 use ::http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use serde_json::json;
@@ -24,12 +28,14 @@ impl<B: MemberApi> Gateway<B> {
     ) -> Response<Body> {
         let mut metadata = Metadata::read(headers);
         let method = find(path);
-        // A browser shows its user's ticket for the pages of any site.
+        // A browser shows its user's ticket for the pages of any site. So the ticket is ignored in
+        // a request from a page, which has an `Origin`.
         if method.is_none() || headers.contains_key(header::ORIGIN) {
             return self.call(path, metadata, deadline, input).await.into_response();
         }
 
         let field = headers.get(header::AUTHORIZATION).and_then(|field| field.to_str().ok());
+        // The result of the login; `None` if the request has no ticket.
         let login = match field.filter(|field| Negotiated::is_offer(field)) {
             Some(offer) => Some(self.log_in(offer, deadline).await),
             None => None,
@@ -50,10 +56,12 @@ impl<B: MemberApi> Gateway<B> {
                 self.dispatch.reject(RpcMethod::Authenticate, &status);
                 (Answer::refusal(&status, false), None)
             }
-            // Without users, a request needs no login.
+            // Any other failure refuses the request too, with one exception: while authentication
+            // is disabled, a request for another method than Authenticate needs no login.
             Some(Err(status)) if is_login || status.message() != AUTH_NOT_ENABLED.text => {
                 (Answer::refusal(&status, false), None)
             }
+            // The call runs without a ticket. If it needs a user, the status 401 asks for one.
             Some(Err(_)) | None => match self.call(path, metadata, deadline, input).await {
                 Answer::Whole(_, error) if lacks_user(&error) => {
                     (Answer::Whole(StatusCode::UNAUTHORIZED, error), None)
@@ -81,6 +89,7 @@ impl<B: MemberApi> Gateway<B> {
     }
 }
 
+/// Whether a JSON object is the error of a call that needs a user and has none.
 fn lacks_user(error: &str) -> bool {
     error == unary_error(&USER_EMPTY.status()) || error == super::stream_error(&USER_EMPTY.status())
 }

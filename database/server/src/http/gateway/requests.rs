@@ -15,12 +15,14 @@ use crate::http::plain::Input;
 /// The request messages of a call.
 pub struct Requests {
     input: Input,
+    /// The type of the request messages.
     message: MessageDescriptor,
-    /// The beginning of the next object.
+    /// The bytes that were read and not parsed yet. They begin with the next object.
     read: BytesMut,
     scan: Scan,
     /// The size limit of one object.
     bytes_max: usize,
+    /// Whether `input` has ended.
     has_ended: bool,
 }
 
@@ -85,9 +87,12 @@ impl Requests {
 /// Looks for the end of an object that arrives in pieces.
 #[derive(Default)]
 struct Scan {
+    /// The number of bytes that were looked at already.
     scanned: usize,
+    /// The number of open braces and brackets.
     depth: usize,
     in_string: bool,
+    /// Whether the last byte was a backslash that escapes the next one.
     is_escaped: bool,
 }
 

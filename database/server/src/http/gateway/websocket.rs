@@ -38,7 +38,7 @@ const READ_BYTES: usize = 4 * 1024;
 /// How long a client may take to read the closing frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether a request requests a WebSocket.
+/// Whether a request asks for an upgrade to a WebSocket.
 pub fn is_requested(headers: &HeaderMap) -> bool {
     let lists = |name, word: &str| items(headers, name, ',').any(|item| item.eq_ignore_ascii_case(word));
     lists(header::CONNECTION, "upgrade") && lists(header::UPGRADE, "websocket")
@@ -95,7 +95,8 @@ pub async fn serve<B: MemberApi>(
     }
 }
 
-/// Passes messages on until the call ends, with the code to close with, or the client closes.
+/// Passes messages between the socket and the call. Returns the code to close with when the call
+/// has ended or the server stops, and `None` if the client has closed the socket.
 async fn relay<B: MemberApi>(
     gateway: &Gateway<B>,
     socket: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
@@ -117,7 +118,8 @@ async fn relay<B: MemberApi>(
             message = socket.next(), if held.is_none() => match message.transpose()? {
                 Some(message @ (Message::Text(_) | Message::Binary(_))) => held = Some(message.into_data()),
                 Some(Message::Close(_)) | None => return Ok(None),
-                // Without this wait the pongs for a client that does not read would pile up.
+                // The library queues a pong for each ping. Without this wait, the pongs for a
+                // client that does not read would pile up.
                 Some(_) => socket.flush().await?,
             },
             room = requests.reserve(), if held.is_some() => {
@@ -126,13 +128,14 @@ async fn relay<B: MemberApi>(
                     has_request = true;
                 }
             }
-            // A call that has begun ends by itself.
+            // The call begins with the first request. From then on, it ends by itself at a
+            // shutdown.
             () = signals.stopped(), if !has_request => return Ok(Some(CloseCode::Away)),
         }
     }
 }
 
-/// Sends the closing frame, or answers that of the client.
+/// Sends the closing frame, or answers that of the client. `ended` is the result of [`relay`].
 async fn close(
     mut socket: WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
     path: &str,
@@ -167,7 +170,7 @@ fn metadata(door: &Door, headers: &HeaderMap) -> Metadata {
     let mut metadata = Metadata::read(headers);
     let mut protocols = items(headers, header::SEC_WEBSOCKET_PROTOCOL, ',');
     let offered = if protocols.next() == Some(BEARER) { protocols.next() } else { None };
-    // A browser adds the cookie for any page, which must not act in the user's name for that.
+    // A browser adds the cookie for any page, and a foreign page must not act in the user's name.
     let cookie = if door.is_foreign_page(headers) {
         None
     } else {
