@@ -1,8 +1,9 @@
 //! The budget for a member's caches, and its division.
 //!
-//! The caches of blocks and scans have fixed sizes, because the system caches the same files. An
-//! eighth is for the filters and indexes of tables, which share it with the blocks of the lowest
-//! levels. The rest is for the newest versions of rewritten keys.
+//! The caches of blocks and scans have fixed sizes, because the operating system caches the same
+//! files. An eighth of the budget is *pinned*: it is for the filters and indexes of tables, which
+//! share it with the blocks of the lowest levels. The rest is for the newest versions of rewritten
+//! keys.
 
 use std::fs;
 use std::path::Path;
@@ -10,17 +11,17 @@ use std::path::Path;
 /// The least budget.
 pub const CACHE_BYTES_MIN: u64 = 42 << 20;
 pub const BLOCK_CACHE_BYTES: u64 = 16 << 20;
-/// The engine's own limit.
+/// The size of the scan cache. The engine sets it itself; it is only subtracted here.
 const SCAN_CACHE_BYTES: u64 = 12 << 20;
-/// The filters and indexes of tables may take this fraction of the budget.
+/// The filters and indexes of tables may take the budget divided by this.
 const PINNED_FRACTION: u64 = 8;
-/// The default budget of a process is this fraction of its memory.
+/// The default budget of a process is its memory divided by this.
 const MEMORY_FRACTION: u64 = 32;
 /// The highest default. A snapshot or a lost block empties the cache, and changes wait meanwhile.
 const DEFAULT_BYTES_MAX: u64 = 1 << 30;
 
 /// The limits for each of the `members` of this process: the bytes of filters and indexes, and
-/// those of the cache of versions.
+/// those of the cache of versions. `budget` is that of one member, or `None` for the default.
 pub fn divide(budget: Option<u64>, members: usize) -> (u64, usize) {
     let budget = budget.unwrap_or_else(|| default_budget(members)).max(CACHE_BYTES_MIN);
     let pinned = budget / PINNED_FRACTION;
@@ -36,7 +37,7 @@ fn default_budget(members: usize) -> u64 {
 }
 
 /// The bytes that Linux allows this process: the machine's, or fewer if its control group or one
-/// above that has a limit.
+/// above that has a limit. `read` returns the text of a file.
 fn limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let number = |text: &str| text.split_whitespace().next()?.parse::<u64>().ok();
     let meminfo = read("/proc/meminfo".as_ref())?;

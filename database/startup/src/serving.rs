@@ -1,4 +1,8 @@
 //! Runs members in this process until it receives a signal to stop.
+//!
+//! `synod serve` runs one member, and `synod dev` several. This file turns a [`ServeConfig`] into
+//! the options of the server, and starts and stops the members. Most submodules are steps that
+//! `synod serve` takes before the start, such as a take-over, a forced start or a rejoin.
 
 mod audit;
 mod etcd_peers;
@@ -67,9 +71,10 @@ const THREADS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
 /// each core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Threads {
-    /// Threads of the runtime, which all members in this process share.
+    /// The threads of the runtime, which all members in this process share.
     runtime: NonZeroUsize,
-    /// Threads of each member, including the runtime's first one.
+    /// The threads for each member's connections. The runtime counts as one, and the member starts
+    /// the others itself.
     member: NonZeroUsize,
     /// Members in this process.
     here: usize,
@@ -93,9 +98,10 @@ impl Threads {
     }
 
     fn of(here: usize, members: usize, cores: NonZeroUsize, wanted: Option<NonZeroUsize>) -> Threads {
+        // One thread for two cores, for a member that has peers.
         let for_some = NonZeroUsize::new(cores.get().div_ceil(2)).unwrap_or(NonZeroUsize::MIN);
         let all = wanted.unwrap_or(if members > 1 { for_some } else { cores });
-        // Members in one process share its threads.
+        // Several members in one process share the runtime's threads. A single one starts its own.
         match here {
             1 => Threads { runtime: NonZeroUsize::MIN, member: all, here },
             _ => Threads { runtime: all, member: NonZeroUsize::MIN, here },
@@ -147,6 +153,7 @@ pub async fn start_or_replace(
     }
 }
 
+/// The failure of a start. If the cause is damage, it has advice.
 fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
     let is_damage = matches!(error, ServeError::Start(error) if error.is_damage());
     let advice =
@@ -154,7 +161,8 @@ fn refusal(config: &ServeConfig, error: &ServeError) -> Failure {
     Failure::internal(format!("member {} does not start: {error}{}", config.name, advice.unwrap_or_default()))
 }
 
-/// The outer error is one of the configuration.
+/// Starts a member. The outer error comes from the preparations: its settings, files and client
+/// ports. The inner one is the server's, and is kept apart so that the caller can recognize damage.
 async fn try_start(
     config: &ServeConfig,
     threads: Threads,
@@ -247,7 +255,8 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
     });
     // They are polled here, and not by tasks, because the runtime may be the part that has failed.
     let failed = async {
-        // The only member of a development cluster may be down for a while.
+        // `select_all` panics on an empty list. The only member of a development cluster may be
+        // down for a while.
         if members.is_empty() { std::future::pending().await } else { select_all(failures).await }
     };
     tokio::select! {
@@ -265,6 +274,7 @@ pub async fn until_stopped(members: &[(String, Running)], shutdown: &Shutdown) -
     }
 }
 
+/// A runtime on the calling thread, for asking the other members before this one starts.
 fn runtime_to_ask() -> Result<Runtime, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| {
@@ -291,6 +301,7 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
     match runtime.block_on(joining) {
         Ok(()) => Ok(()),
         Err(error) => {
+            // The cluster has seen this member start, so it has lost its data, and rejoins instead.
             if matches!(error, JoinError::StartedBefore { .. }) && recovery::rejoin(config)? {
                 return Ok(());
             }
@@ -301,7 +312,8 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
 
 /// Adds advice to the error of a join. `others` are the peer URLs that were asked.
 async fn explain_join(config: &ServeConfig, others: &[String], error: &JoinError) -> Failure {
-    // A service manager tries again after this exit code: the others may be starting too.
+    // The others may be starting too. A service manager tries again after the exit code of
+    // `Failure::unreachable`.
     let is_transient = matches!(error, JoinError::Unreachable(_)) && !others.is_empty();
     if is_transient && let Some(url) = etcd_peers::find(config, others).await {
         return Failure::usage(format!(
@@ -360,9 +372,11 @@ fn options(config: &ServeConfig) -> Result<ServeOptions, Failure> {
     edge.limits.request_bytes_max = config.request_bytes_max as usize;
     edge.limits.txn_operations_max = config.transaction_operations_max as usize;
     edge.limits.streams_max = config.streams_max.unwrap_or(edge.limits.streams_max);
+    // The shortest lease outlasts an election timeout.
     edge.limits.lease_ttl_min = config.election_timeout * 3 / 2;
     Ok(ServeOptions {
         member: member(config)?,
+        // The sockets for clients are bound by `sockets::for_clients`.
         clients: Vec::new(),
         edge,
         auto_compaction: config.auto_compaction,
@@ -405,14 +419,16 @@ fn address(url: &Url) -> Address {
 fn peer_tls(config: &ServeConfig) -> Result<Option<PeerTlsFiles>, Failure> {
     let members = &config.initial_cluster;
     let Some(files) = &config.peer_tls else {
-        // While members change to TLS one by one, each has a URL without it too.
+        // This member has no certificate, so it needs a URL without TLS for each other member.
+        // While members change to TLS one by one, each has such a URL too.
         let mut others = members.iter().filter(|member| member.id != config.member_id);
         let needs_tls = others.any(|member| member.peer_urls.iter().all(|url| url.is_tls));
         let missing = "https peer URLs need --peer-cert-file and --peer-key-file";
         return if needs_tls { Err(Failure::usage(missing)) } else { Ok(None) };
     };
     let mut urls = members.iter().flat_map(|member| &member.peer_urls).chain(&config.listen_peer_urls);
-    // A member that requires TLS may join later.
+    // If the files suffice for dialing, they are kept even without an https URL: a member that
+    // requires TLS may join later.
     let can_dial = files.trusted_authorities.is_some() || files.self_signed_years.is_some();
     let is_needed = can_dial || urls.any(|url| url.is_tls);
     if !is_needed {
@@ -453,14 +469,15 @@ fn peer_options(config: &ServeConfig) -> Result<TlsOptions, Failure> {
     Ok(options)
 }
 
-/// The certificates for peers of a member that is alone in its cluster, or not.
+/// The certificates for peers. Given ones need an authority, unless the member `is_alone` in its
+/// cluster.
 fn peer_files(files: &TlsFiles, is_alone: bool) -> Result<PeerTlsFiles, Failure> {
     let cert_file = files.certificate.clone();
     let key_file = files.private_key.clone();
     let trusted_ca_file = match (&files.trusted_authorities, files.self_signed_years) {
         (Some(authority), _) => authority.clone(),
         (None, Some(_)) => return Ok(PeerTlsFiles::self_signed(cert_file, key_file)),
-        // There is no other member to admit.
+        // There is no other member to admit, so its own certificate stands in for the authority.
         (None, None) if is_alone => cert_file.clone(),
         (None, None) => {
             return Err(Failure::usage(

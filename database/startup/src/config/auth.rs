@@ -18,16 +18,17 @@ pub struct AuthConfig {
     /// How long an unused random token stays valid.
     pub token_ttl: Duration,
     pub bcrypt_cost: u32,
-    /// The common name of a client's certificate is its user.
+    /// Whether the common name in a client's certificate is its user.
     pub certificate_users: bool,
     /// The keys for logins with Kerberos tickets.
     pub keytab: Option<PathBuf>,
-    /// The rules from principals to users.
+    /// The rules that map Kerberos principals to users (`--kerberos-users`).
     pub principals: Vec<String>,
 }
 
-/// Parses `--auth-token`. As in etcd an empty option counts as not given, and an unknown one is
-/// ignored: it is added to `notes`. The error says what was expected.
+/// Parses `--auth-token`, and returns `None` for simple tokens. As in etcd an empty option counts
+/// as not given, and an unknown one is ignored: it is added to `notes`. The error says what was
+/// expected.
 pub fn parse_tokens(text: &str, notes: &mut Vec<String>) -> Result<Option<JwtFiles>, String> {
     let mut parts = text.split(',');
     let is_jwt = match parts.next() {

@@ -25,7 +25,7 @@ pub struct Flag {
     pub help: &'static str,
 }
 
-/// A flag of etcd that Synod does not support.
+/// A flag of etcd that Synod does not support. Despite the type's name, most of them are ignored.
 #[derive(Debug)]
 pub(crate) struct RefusedFlag {
     /// The name without dashes.
@@ -102,12 +102,13 @@ pub(crate) fn nearest(name: &str) -> Option<&'static str> {
     nearest_of(name, names())
 }
 
-/// The candidate to suggest for an unknown name: one that ends with it after a dash, or the one
-/// with the smallest edit distance, preferably with `name` as a prefix, or else one that contains
-/// it.
+/// The candidate to suggest for an unknown name. The first choice is one that ends with `-name`.
+/// The second is the one with the smallest edit distance, if that is small; among equals, one that
+/// begins with `name` wins. The last choice is one that contains `name`.
 pub(crate) fn nearest_of(name: &str, candidates: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let candidates: Vec<&str> = candidates.collect();
-    // Comparing costs the product of both lengths, and a key in a file can be huge.
+    // A name that is far longer than every candidate resembles none. It is not compared, because
+    // that costs the product of both lengths, and a key in a file can be huge.
     if candidates.iter().all(|known| name.chars().nth(known.len() + EDITS_MAX).is_some()) {
         return None;
     }
@@ -124,16 +125,17 @@ pub(crate) fn nearest_of(name: &str, candidates: impl Iterator<Item = &'static s
     }
 }
 
-/// Whether a flag takes a duration with a unit.
+/// Whether a flag takes a duration with a unit. Its default tells: flags have no declared types.
 pub(crate) fn is_duration(flag: &str) -> bool {
     etcd_default(flag).is_some_and(|default| default != "0" && duration::parse(default).is_ok())
 }
 
-/// Whether a flag takes a whole number.
+/// Whether a flag takes a whole number, as its default shows.
 pub(crate) fn is_number(flag: &str) -> bool {
     etcd_default(flag).and_then(parse_integer::<i64>).is_some()
 }
 
+/// The default value of a flag, supported or not; `None` for an unknown name.
 fn etcd_default(flag: &str) -> Option<&'static str> {
     match find(flag) {
         Lookup::Known(flag) => Some(flag.default),
@@ -167,6 +169,7 @@ pub(crate) fn default_of(name: &str) -> &'static str {
 pub fn check(setting: &Setting) -> Result<Option<String>, ConfigError> {
     let Lookup::Refused(flag) = find(setting.name()) else { return Ok(None) };
     let value = trim_quotes(&setting.value);
+    // Whether the value means the same as a neutral one, as `60s` does for `1m`.
     let means = |neutral| match flag.kind {
         Kind::Switch => parse_bool(value) == parse_bool(neutral),
         Kind::Value => {

@@ -1,4 +1,7 @@
 //! The settings of TLS: certificates, whom they admit, and cipher suites.
+//!
+//! Clients and peers have parallel sets of flags ([`TlsFiles`] for each), which the same code
+//! reads. The *other side* is the client or the peer at the far end of a connection.
 
 use std::path::{Path, PathBuf};
 
@@ -15,8 +18,8 @@ pub struct TlsFiles {
     pub certificate: PathBuf,
     /// The private key (PEM).
     pub private_key: PathBuf,
-    /// The validity of both certificates in years, if the member generates them. `None` if they
-    /// were given.
+    /// The validity of the certificate in years, if the member generates it and its key. `None` if
+    /// they were given.
     pub self_signed_years: Option<u32>,
     /// The authorities of the other side's certificate (PEM).
     pub trusted_authorities: Option<PathBuf>,
@@ -33,7 +36,7 @@ pub struct TlsFiles {
     pub allowed_host_names: Vec<String>,
 }
 
-/// The URLs of a flag.
+/// The name of a flag with listen URLs, and those URLs.
 type Listeners<'a> = (&'static str, &'a [Url]);
 
 /// The files of a member's own certificate.
@@ -60,7 +63,8 @@ struct Names {
     /// Where the member keeps a certificate that it makes, as in etcd.
     folder: &'static str,
     revocation_list: &'static str,
-    /// A certificate and its key for dialing.
+    /// A certificate and its key for dialing. Only peers have these flags, so `is_some` also tells
+    /// the two kinds apart.
     client_pair: Option<[&'static str; 2]>,
     common_names: &'static str,
     host_names: &'static str,
@@ -107,6 +111,7 @@ impl Reader<'_> {
         self.tls(&PEERS, data_dir, &[("listen-peer-urls", urls)])
     }
 
+    /// Reads the flags in `names`; `None` if they give this member no certificate.
     fn tls(
         &mut self,
         names: &'static Names,
@@ -115,8 +120,10 @@ impl Reader<'_> {
     ) -> Result<Option<TlsFiles>, ConfigError> {
         let Names { certificate, authorities, authentication, .. } = names;
         let is_for_peers = names.client_pair.is_some();
+        // The first flag that has a URL with TLS.
         let secure = listeners.iter().find(|(_, urls)| urls.iter().any(|url| url.is_tls));
-        // Unlike the certificate for peers, that for clients has no use without an https URL.
+        // Unlike the certificate for peers, that for clients has no use without an https URL. So
+        // half of a pair is no error then.
         let is_idle = secure.is_none() && !is_for_peers;
         if is_idle && self.path(certificate).is_some() != self.path(names.private_key).is_some() {
             self.notes.push(format!(
@@ -199,7 +206,8 @@ impl Reader<'_> {
         }
     }
 
-    /// The given files, or those that the member generates. `secure` is a flag with an https URL.
+    /// The given files, or those that the member generates; `None` if there are neither. `secure`
+    /// names a flag with an https URL, if there is one, and then a certificate is required.
     fn pair(
         &self,
         names: &'static Names,

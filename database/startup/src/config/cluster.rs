@@ -41,7 +41,7 @@ pub enum ClusterState {
     Existing,
 }
 
-/// Most initial members: as many as a cluster can have.
+/// The largest number of initial members: as many as a cluster can have.
 pub(crate) const MEMBERS_MAX: usize = 64;
 
 /// Parses `name=URL,name=URL`. A name may occur once for each of its URLs. The error says what was
@@ -49,6 +49,7 @@ pub(crate) const MEMBERS_MAX: usize = 64;
 pub(crate) fn parse_members(text: &str, token: &str) -> Result<Vec<InitialMember>, String> {
     const EXPECTED: &str = "members as name=URL separated by commas, such as n1=http://10.0.0.1:2380";
     let mut by_name: BTreeMap<&str, Vec<Url>> = BTreeMap::new();
+    // The name of each URL's member, to find a URL that two members share.
     let mut names = BTreeMap::new();
     for pair in split_list(text) {
         let (name, url) = pair.split_once('=').ok_or_else(|| format!("{EXPECTED}; {pair:?} has no ="))?;
@@ -90,7 +91,8 @@ pub fn cluster_id(members: &[InitialMember], token: &str) -> u64 {
     derived("synod cluster 1", &[&ids.join(","), token])
 }
 
-/// The ids that etcd gives to the cluster and to the member if that founds it alone.
+/// The ids of the cluster and of the member, in this order, that etcd derives for a member that
+/// founds a cluster alone.
 pub(crate) fn etcds_ids(peer_urls: &[Url], token: &str) -> (u64, u64) {
     let hash = |bytes: &[u8]| {
         let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, bytes);
@@ -102,8 +104,9 @@ pub(crate) fn etcds_ids(peer_urls: &[Url], token: &str) -> (u64, u64) {
     (hash(&member.to_be_bytes()), member)
 }
 
-/// The id of the cluster that is restored from a file with the flags of the cluster `founded`. Its
-/// log continues with other entries than the original's did, so their members must never meet.
+/// The id of a cluster that is restored from `file`. `founded` is the id that its flags would give
+/// a new cluster. Its log continues with other entries than the original's did, so it needs another
+/// id, which keeps their members apart.
 pub(crate) fn restored_cluster_id(founded: u64, file: &Path) -> io::Result<u64> {
     let mut file = File::open(file)?;
     let mut digest = Xxh3::new();

@@ -10,7 +10,7 @@ use super::serve::ServeConfig;
 use super::settings::{ConfigError, Setting, Settings};
 use super::urls::{self, Url};
 
-/// The services of members with TLS and without.
+/// The names of the services in SRV records, each with whether its members use TLS.
 const SERVICES: [(&str, bool); 2] = [("etcd-server-ssl", true), ("etcd-server", false)];
 
 /// Adds `--initial-cluster` to the settings, if they say where to look for the members.
@@ -56,7 +56,8 @@ pub fn resolve(settings: &Settings, resolver: &Resolver) -> Result<Settings, Con
         )).transient());
     }
 
-    // The other members publish their names when they start.
+    // The records have no names, so another member is called by its host and port. It publishes its
+    // real name when it starts.
     let name_of = |url: &Url| if is_own(url) { name.clone() } else { format!("{}:{}", url.host, url.port) };
     let members: Vec<String> = members.iter().map(|url| format!("{}={url}", name_of(url))).collect();
     settings.set(Setting::new("initial-cluster", members.join(","), domain.origin));

@@ -17,8 +17,8 @@ pub struct Environment {
     unused: Vec<String>,
 }
 
-/// Selects etcd's variables. Unsupported settings are kept here, and refused only if the
-/// environment is used at all.
+/// Selects etcd's variables. Unsupported settings are kept here. They are refused later, and only
+/// if no configuration file takes the place of the variables.
 pub fn read(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Environment {
     let mut environment = Environment::default();
     for (name, value) in variables {
@@ -28,6 +28,7 @@ pub fn read(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Enviro
             continue;
         }
         let known = catalogue::name(&flag.to_lowercase().replace('_', "-"));
+        // Only the exact spelling counts: upper case, with underscores.
         let Some(known) = known.filter(|known| variable_name(known.written) == name) else {
             environment.unused.push(format!("{name} is not a known setting and is ignored"));
             continue;

@@ -1,4 +1,4 @@
-//! The configuration file in TOML, with the names of flags as keys. Etcd's form is in `yaml`.
+//! The configuration file in TOML, with the names of flags as keys. `yaml` reads etcd's own format.
 //!
 //! ```toml
 //! name = "n1"
@@ -71,6 +71,7 @@ fn text_of(name: &str, value: &Spanned<DeValue<'_>>) -> Result<String, String> {
     }
 }
 
+/// The message for a key that is no flag, with a hint.
 fn unknown(key: &str) -> String {
     if key == "client-transport-security" || key == "peer-transport-security" {
         let prefix = if key.starts_with("peer") { "peer-" } else { "" };

@@ -1,4 +1,5 @@
-//! The settings of a cluster that follows another one: `--follow`, `--standby` and their kin.
+//! The settings of a cluster that follows another one, its source: `--follow`, `--standby` and the
+//! `--follow-` flags.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,21 +10,24 @@ use super::reader::Reader;
 use super::settings::ConfigError;
 use super::urls::Url;
 
-/// Each hash reads etcd's whole store.
+/// The shortest time between two comparisons of hashes. Each hash reads the source's whole store.
 const COMPARE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// How to reach etcd.
+/// How to reach the source, which is an etcd or a Synod cluster, and how to follow it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FollowConfig {
     /// The client URLs of its members; none if the cluster follows nothing.
     pub urls: Vec<Url>,
+    /// The file with the CA certificates for verifying the source.
     pub authorities: Option<PathBuf>,
     /// A certificate and its key.
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// A user and the file with the password.
     pub login: Option<(String, PathBuf)>,
+    /// The time between two comparisons of the hashes of both clusters.
     pub compare_every: Duration,
     pub is_standby: bool,
+    /// Whether this cluster must change nothing at the source.
     pub is_read_only: bool,
 }
 

@@ -26,7 +26,8 @@ impl Location<'_> {
         matches!(self, Location::Tcp(address) if address.ip().is_unspecified())
     }
 
-    /// `0.0.0.0` and `[::]` are the same, since each stands for both families.
+    /// Whether two locations need only one socket. `0.0.0.0` and `[::]` with the same port do,
+    /// since each stands for both families.
     fn is_same(self, other: Location<'_>) -> bool {
         match (self, other) {
             (Location::Tcp(one), Location::Tcp(another))
@@ -39,8 +40,11 @@ impl Location<'_> {
     }
 }
 
-/// One socket for each location among the URLs; a host name is no location. The unspecified
-/// addresses come last, so that they can leave IPv6 to a socket that has their port there.
+/// One socket for each location among the URLs. A URL with a host name other than `localhost` is
+/// skipped.
+///
+/// The unspecified addresses come last. Such an address takes its port for IPv4 and IPv6, but makes
+/// do with IPv4 if an earlier socket has the port for IPv6.
 pub fn sockets(urls: &[Url]) -> Vec<Socket<'_>> {
     let mut sockets: Vec<Socket<'_>> = Vec::new();
     for url in urls {

@@ -9,7 +9,7 @@ use super::settings::ConfigError;
 use super::urls::{self, Url};
 
 const ADVERTISE: &str = "initial-advertise-peer-urls";
-/// etcd treats this value of `--initial-cluster` as unset, since units spell it out.
+/// etcd treats this value of `--initial-cluster` as unset, since unit files spell it out.
 const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
 
 impl Reader<'_> {
@@ -38,7 +38,9 @@ impl Reader<'_> {
                 names.join(", ")
             )));
         };
-        // `member add` has announced the URLs of a member that joins, so etcd does not compare.
+        // The member's URLs in the list must agree with those that it advertises. Like etcd, this
+        // does not compare them for a member that joins, because `member add` has announced its
+        // URLs.
         let agrees = is_joining
             || self.advertises_the_machine(listen, &own.peer_urls)
             || (covers(&own.peer_urls, &advertised) && covers(&advertised, &own.peer_urls));
@@ -61,8 +63,9 @@ impl Reader<'_> {
         }
     }
 
-    /// By default etcd advertises the machine's address if it listens on all addresses. Returns
-    /// whether that applies here, with the ports of the `listed` URLs.
+    /// Whether etcd would advertise the machine's own address, in which case the `listed` URLs may
+    /// have any host. It does that if the advertised URLs have their default, and the member
+    /// listens on all addresses at each listed port.
     fn advertises_the_machine(&self, listen: &[Url], listed: &[Url]) -> bool {
         let is_all = |url: &&Url| url.address().is_some_and(|address| address.is_unspecified());
         self.setting(ADVERTISE).value == catalogue::default_of(ADVERTISE)

@@ -9,9 +9,10 @@
 //! 2. Otherwise a flag overrides its `ETCD_` variable, and both override the default. (etcd 3.5
 //!    does not start if both are set; Synod uses the flag and notes it.)
 //!
-//! There are two intended differences. A setting that is not supported is refused with a reason if
-//! its operator relies on it, and otherwise ignored with a note ([`catalogue`]). The ids of several
-//! founding members are derived from the same data as etcd's, but with another hash.
+//! There are two intended differences. First, a setting that is not supported is refused with a
+//! reason if its operator relies on it, and otherwise ignored with a *note*, a sentence for the
+//! operator at the start ([`catalogue`]). Second, if several members found a cluster together,
+//! their ids are derived from the same data as etcd's, but with another hash.
 //!
 //! [`flags`], `environment`, [`mod@file`] and `yaml` parse their sources into [`settings`], which
 //! are strings with an origin. [`serve`] validates them. These are tested as plain functions. Only
@@ -51,6 +52,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug)]
 pub struct Given {
     settings: Settings,
+    /// The notes about flags, variables and keys that were ignored.
     notes: Vec<String>,
 }
 
@@ -70,7 +72,7 @@ impl Given {
         Ok(Given { settings, notes })
     }
 
-    /// Makes etcd's JSON the default format of the log.
+    /// Makes etcd's JSON the default format of the log, for a program that was started as `etcd`.
     pub fn prefer_json(&mut self) {
         if self.settings.given("logger").is_none() {
             self.settings.set(Setting::new("logger", "zap", Origin::Default));
@@ -102,7 +104,8 @@ pub fn load(
     Given::read(arguments, variables)?.load()
 }
 
-/// Loads the configuration without the member's directory.
+/// Loads the configuration from the settings alone, and ignores the members that the data directory
+/// knows.
 pub fn load_flags(
     arguments: &[String],
     variables: impl IntoIterator<Item = (OsString, OsString)>,
@@ -111,6 +114,8 @@ pub fn load_flags(
     ServeConfig::from_settings(&given.settings).map(|loaded| given.with_notes(loaded))
 }
 
+/// The settings in a configuration file, with notes. `flags` and `variables` serve only to tell the
+/// user that they are ignored.
 fn read_file(
     path: &Path,
     flags: &Settings,

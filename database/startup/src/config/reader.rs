@@ -8,9 +8,10 @@ use super::catalogue;
 use super::settings::{ConfigError, Origin, Setting, Settings};
 use super::urls::{self, Url};
 
-/// The modules beside this one add methods for their topics.
+/// A reader of the given settings. The modules beside this one add methods for their topics.
 pub struct Reader<'s> {
     pub settings: &'s Settings,
+    /// Sentences for the operator about settings that are ignored or unwise.
     pub notes: Vec<String>,
 }
 
@@ -21,6 +22,7 @@ impl Reader<'_> {
         self.settings.given(name).unwrap_or_else(default)
     }
 
+    /// A whole number. `expected` describes the valid values, for the error.
     pub fn number<T: TryFrom<i128>>(&self, name: &'static str, expected: &str) -> Result<T, ConfigError> {
         let setting = self.setting(name);
         parse_integer(&setting.value).ok_or_else(|| setting.expected(expected))
@@ -59,6 +61,7 @@ impl Reader<'_> {
         urls::parse_list(&setting.value).map_err(|expected| setting.expected(expected))
     }
 
+    /// URLs to connect to, which must each have a host.
     pub fn advertise_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
         let urls = self.urls(name)?;
         let Some(url) = urls.iter().find(|url| url.host.is_empty()) else { return Ok(urls) };

@@ -1,4 +1,8 @@
 //! The validated configuration of one member, for `synod serve` and for each member of `synod dev`.
+//!
+//! [`ServeConfig::from_settings`] builds it, with a method of `Reader` for each setting that needs
+//! more than parsing. An invalid setting is an error. One that is only ignored or unwise adds a
+//! *note* for the operator.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -25,9 +29,9 @@ use crate::memory::CACHE_BYTES_MIN;
 
 /// The default quota of the store, in bytes.
 pub(crate) const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
-/// Above this quota there is a note.
+/// The largest quota that causes no note.
 const QUOTA_BYTES_WISE_MAX: u64 = 8 << 30;
-/// Above this request limit there is a note.
+/// The largest request limit that causes no note.
 const REQUEST_BYTES_WISE_MAX: u64 = 10 << 20;
 /// The largest request limit: a record of the log and a frame between members have this size.
 const REQUEST_BYTES_MAX: u32 = 16 << 20;
@@ -47,7 +51,7 @@ const HEARTBEATS_PER_ELECTION_MIN: u32 = 5;
 /// A valid configuration, with notes about settings that are ignored or not recommended.
 #[derive(Debug)]
 pub struct Loaded {
-    /// It has the defaults of all settings that were not given.
+    /// The configuration, with the defaults of all settings that were not given.
     pub config: ServeConfig,
     /// Sentences for the operator, without the prefix `Note: `.
     pub notes: Vec<String>,
@@ -60,15 +64,17 @@ pub struct ServeConfig {
     pub name: String,
     /// The group of members that may fail together with this one; empty if it is not known.
     pub(crate) zone: String,
-    /// Derived from its peer URLs and the token; see [`cluster`].
+    /// Derived from its peer URLs and the token (see [`cluster`]), unless the data directory has
+    /// it.
     pub member_id: u64,
-    /// Derived from the initial members and the token.
+    /// Derived from the initial members and the token, unless the data directory has it.
     pub cluster_id: u64,
     /// The directory that holds `member/`.
     pub data_dir: PathBuf,
     /// The directory of the log, if it has one of its own.
     pub wal_dir: Option<PathBuf>,
-    /// Where clients are served. No listen URL has a host name; see `listeners`.
+    /// Where clients are served. No listen URL has a host name other than `localhost`; see
+    /// `listeners`.
     pub listen_client_urls: Vec<Url>,
     /// Where clients are told to connect.
     pub advertise_client_urls: Vec<Url>,
@@ -90,11 +96,12 @@ pub struct ServeConfig {
     pub accepts_local_names: bool,
     /// Whether the JSON gateway is served.
     pub(crate) enable_grpc_gateway: bool,
-    /// The initial members, including this one, sorted by name.
+    /// The initial members, including this one, sorted by name. If the data directory knows its
+    /// members, they take the place of these.
     pub initial_cluster: Vec<InitialMember>,
     /// [`ClusterState::Existing`] only if this member has yet to join the cluster.
     pub initial_cluster_state: ClusterState,
-    /// Make this member the only one of its cluster.
+    /// Whether this member is to become the only one of its cluster.
     pub(crate) force_new_cluster: bool,
     /// Distinguishes clusters whose members have the same addresses.
     pub initial_cluster_token: String,
@@ -103,20 +110,20 @@ pub struct ServeConfig {
     pub(crate) election_timeout: Duration,
     /// Committed entries between two snapshots of the log. At least 1.
     pub(crate) snapshot_entries: u64,
-    /// Most entries that the log keeps behind a snapshot.
+    /// The most entries that the log keeps behind a snapshot.
     pub(crate) retained_entries: usize,
     /// The silence after which a voter gives its vote to an observer.
     pub(crate) replace_voter_after: Duration,
-    /// The most learners after an addition through this member.
+    /// The most learners that the cluster may have after this member has added one.
     pub(crate) learners_max: u32,
     /// The version of etcd that clients are told.
     pub(crate) etcd_version: EtcdVersion,
     /// When the store gets its newest format.
     pub(crate) store_format: StoreFormat,
     pub(crate) revision_times: RevisionTimes,
-    /// The etcd that the cluster follows.
+    /// The source that the cluster follows in a live migration or as a standby.
     pub(crate) follow: super::follow::FollowConfig,
-    /// The rate of the scrubber; 0 for none.
+    /// The rate of the scrubber. With 0 it makes only the passes that are requested.
     pub(crate) scrub_bytes_per_second: u64,
     /// The memory for the store's caches; `None` for a share of the machine's.
     pub(crate) cache_bytes: Option<u64>,
@@ -129,9 +136,10 @@ pub struct ServeConfig {
     pub(crate) auto_compaction: AutoCompaction,
     /// Interval of progress notifications for a watch without events.
     pub(crate) watch_progress_notify_interval: Duration,
-    /// Certificates for clients. Present if a client URL is `https`.
+    /// Certificates for clients. They are always present if a client URL is `https`.
     pub client_tls: Option<TlsFiles>,
-    /// Certificates for members. Present if a peer URL is `https`.
+    /// Certificates for members. They are always present if a listen URL for peers is `https`.
+    /// Without one they may still serve for dialing.
     pub peer_tls: Option<TlsFiles>,
     /// Whether the certificate of an incoming peer may be for any host.
     pub(crate) skips_dialer_host: bool,
@@ -284,7 +292,8 @@ impl Reader<'_> {
         }));
     }
 
-    /// No gate has an effect, so a mistake in the list is no reason to stay down.
+    /// Notes mistakes in `--feature-gates`. No gate has an effect, so a mistake is no reason to
+    /// refuse the start.
     fn note_feature_gates(&mut self) {
         let setting = self.setting("feature-gates");
         let known = || feature_gates().chain(["AllAlpha", "AllBeta"]);
@@ -368,8 +377,11 @@ impl Reader<'_> {
         Ok(PathBuf::from(format!("{name}.etcd")))
     }
 
+    /// The URLs of a listen flag. Each must have an IP address, `localhost` or the path of a
+    /// socket.
     fn listen_urls(&self, name: &'static str) -> Result<Vec<Url>, ConfigError> {
         let urls = self.urls(name)?;
+        // Only a TCP port for clients can serve with and without TLS at once.
         let may_be_shared =
             |location| name.starts_with("listen-client") && matches!(location, Location::Tcp(_));
         let sockets = listeners::sockets(&urls);
@@ -387,8 +399,8 @@ impl Reader<'_> {
     }
 
     fn advertise_client_urls(&self) -> Result<Vec<Url>, ConfigError> {
-        // etcd requires this only if the listen URLs come from a flag or a variable, and accepts an
-        // empty value.
+        // etcd requires `--advertise-client-urls` only if the listen URLs come from a flag or a
+        // variable, and accepts an empty value.
         let listens = matches!(self.setting("listen-client-urls").origin, Origin::Flag | Origin::Variable);
         if listens && self.settings.get("advertise-client-urls").is_none() {
             return Err(self.setting("advertise-client-urls").refused(
@@ -407,6 +419,7 @@ impl Reader<'_> {
         }
     }
 
+    /// The heartbeat interval and the election timeout.
     fn raft_times(&self) -> Result<(Duration, Duration), ConfigError> {
         let heartbeat = self.milliseconds("heartbeat-interval", 100)?;
         let election = self.milliseconds("election-timeout", 1000)?;
@@ -425,6 +438,7 @@ impl Reader<'_> {
         Ok((heartbeat, election))
     }
 
+    /// The quota in bytes; `None` for a negative number, which means no limit.
     fn quota(&mut self) -> Result<Option<u64>, ConfigError> {
         let bytes: i64 = self.number("quota-backend-bytes", "a number of bytes, such as 8589934592")?;
         let quota = match u64::try_from(bytes) {
@@ -443,7 +457,8 @@ impl Reader<'_> {
     fn request_bytes_max(&mut self) -> Result<u32, ConfigError> {
         let bytes: u64 = self.number_or_default("max-request-bytes", "a number of bytes, such as 1572864")?;
         let allowed = u32::try_from(bytes).unwrap_or(u32::MAX);
-        // Published units set ceilings that hardly any request reaches, and must still start.
+        // Too high a limit is lowered, and not refused. Published unit files for etcd set limits
+        // that hardly any request reaches, and must still start.
         if allowed > REQUEST_BYTES_MAX {
             self.notes.push(format!(
                 "--max-request-bytes {bytes} is lowered to {REQUEST_BYTES_MAX} (16 MiB), which is the largest \
@@ -459,7 +474,7 @@ impl Reader<'_> {
 
     fn transaction_operations_max(&self) -> Result<u32, ConfigError> {
         let operations: u64 = self.number_or_default("max-txn-ops", "a number, such as 128")?;
-        // No request is large enough for more.
+        // No request is large enough to hold more than `u32::MAX` operations.
         Ok(u32::try_from(operations).unwrap_or(u32::MAX))
     }
 
@@ -469,7 +484,8 @@ impl Reader<'_> {
         Ok((streams < u32::MAX).then_some(streams))
     }
 
-    /// A period without a unit is in hours.
+    /// Reads the mode and the retention of automatic compaction. A period without a unit is in
+    /// hours.
     fn auto_compaction(&mut self) -> Result<AutoCompaction, ConfigError> {
         let mode = self.setting("auto-compaction-mode");
         let retention = self.setting("auto-compaction-retention");
@@ -488,7 +504,8 @@ impl Reader<'_> {
                 AutoCompaction::Periodic(period)
             }
             ("revision", Some(revisions)) => AutoCompaction::Revisions(revisions),
-            // etcd counts its nanoseconds as revisions, which are never reached.
+            // etcd takes the nanoseconds of such a duration for a number of revisions, which is
+            // never reached.
             ("revision", None) if duration::parse(&retention.value).is_ok() => {
                 let name = retention.origin_name();
                 self.notes

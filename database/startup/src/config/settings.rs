@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use synod_cli_support::go_syntax::trim_quotes;
 
-/// Settings whose values are used exactly as given.
+/// Settings whose values are used as given, with any quotes and spaces around them.
 pub(crate) const FREE_TEXTS: &[&str] = &["name", "data-dir", "initial-cluster-token"];
 
 /// Prefix of etcd's environment variables.
@@ -152,7 +152,7 @@ impl ConfigError {
         Self { message: message.into(), is_transient: false }
     }
 
-    /// Marks an error that comes from the network.
+    /// Marks an error that comes from the network, and may pass.
     pub(crate) fn transient(self) -> Self {
         Self { is_transient: true, ..self }
     }

@@ -37,13 +37,17 @@ const FOUNDING: &[&str] = &[
 
 /// The configuration for these settings and the data directory that they name.
 pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
+    // The configuration of any later start, in which the founding flags do not count. They may be
+    // invalid, so they are used only if the directory gives no list of members.
     let later = ServeConfig::from_settings(&settings.without(FOUNDING))?;
     let data_dir = &later.config.data_dir;
+    // The reason why the stored members cannot be read; `None` if there simply are none.
     let problem = match Membership::read(data_dir) {
         Ok(Some(membership)) => return use_stored_members(settings, later, &membership),
         Ok(None) => None,
         Err(error) => Some(error.to_string()),
     };
+    // Flags that list the members can stand in for the unreadable file.
     let lists_members =
         ["initial-cluster", "discovery-srv"].iter().any(|name| settings.given(name).is_some());
     if let Some(problem) = &problem
@@ -54,7 +58,8 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
 
     let resolved = discovery::resolve(settings, &dns::Resolver::system());
     let mut loaded = match resolved.and_then(|settings| ServeConfig::from_settings(&settings)) {
-        // etcd's data knows its members too, and they are read once it is taken over.
+        // The founding flags are unusable, but not needed: etcd's data knows its members too, and
+        // they are read once it is taken over.
         Err(_) if has_data_of_etcd(data_dir) => return Ok(later),
         loaded => loaded?,
     };
@@ -65,7 +70,8 @@ pub fn reconcile(settings: &Settings) -> Result<Loaded, ConfigError> {
     }
     loaded.notes.extend(problem);
     if loaded.config.has_identity() {
-        // A version that did not keep the members has founded the cluster with these flags.
+        // The directory belongs to a cluster already, so the member must not join. A version that
+        // did not store the members has founded the cluster with these flags.
         loaded.config.initial_cluster_state = ClusterState::New;
     }
     Ok(loaded)
@@ -90,7 +96,7 @@ fn use_stored_members(
 ) -> Result<Loaded, ConfigError> {
     let config = &mut loaded.config;
     if membership.is_removed() {
-        // It ends at once, and needs no members for that.
+        // A removed member exits at once, and needs no members for that.
         return Ok(loaded);
     }
     let mut members = members(membership)
@@ -169,6 +175,7 @@ struct Stored<'a> {
 }
 
 impl Stored<'_> {
+    /// Whether a founding flag says something else than the directory, so that it deserves a note.
     fn contradicts(&self, given: &Setting) -> bool {
         match given.name() {
             "initial-cluster" => {
@@ -184,7 +191,8 @@ impl Stored<'_> {
                 let may_equal = |url: &Url| self.own.peer_urls.iter().any(|own| own.may_equal(url));
                 !urls::parse_list(&given.value).is_ok_and(|urls| urls.iter().all(may_equal))
             }
-            // The ids of the initial members are derived from the token.
+            // The token is not stored, but the ids of the initial members are derived from it. So
+            // it can be checked until the members first change; `index` is 0 until then.
             "initial-cluster-token" => {
                 let urls = &self.own.peer_urls;
                 let (_, etcds_id) = cluster::etcds_ids(urls, &given.value);

@@ -18,6 +18,7 @@ pub struct Url {
     pub(crate) is_file: bool,
     /// A lower-case host name or an address, IPv6 without brackets.
     pub(crate) host: String,
+    /// The port; 0 for a socket of the file system.
     pub(crate) port: u16,
 }
 
@@ -57,7 +58,7 @@ impl Url {
         let missing_port = || format!("{EXPECTED}; {text:?} does not have the form host:port");
         let (host, port) = rest.rsplit_once(':').ok_or_else(missing_port)?;
         let port = port.parse().map_err(|_| format!("{EXPECTED}; {port:?} is not a port"))?;
-        // As in Go, brackets may hold any host: charts put them around every address of a pod.
+        // As in Go, brackets may hold any host: Helm charts put them around every address of a pod.
         let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = match inner.and_then(|inner| inner.parse::<Ipv6Addr>().ok()) {
             Some(address) => address.to_string(),
@@ -116,6 +117,7 @@ impl Url {
         addresses(self).iter().any(|address| others.contains(address))
     }
 
+    /// Whether the schemes and the ports are equal.
     fn has_same_port(&self, other: &Self) -> bool {
         self.is_tls == other.is_tls && self.is_file == other.is_file && self.port == other.port
     }

@@ -10,7 +10,7 @@ use super::urls::Url;
 /// Where the pages are served, and what they may do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebConfig {
-    /// It has an IP address, which is a loopback address unless the URL has TLS.
+    /// The URL to listen on. It has an IP address, which is a loopback address unless it has TLS.
     pub url: Url,
     /// Whether the pages may change keys.
     pub may_write: bool,
@@ -19,7 +19,8 @@ pub struct WebConfig {
 }
 
 impl Reader<'_> {
-    /// The settings of the pages at `urls`, for a member that serves clients at `clients`.
+    /// The settings of the pages at `urls`, for a member that serves clients at `clients` with the
+    /// certificates `tls`; `None` if `urls` is empty.
     pub fn web(
         &mut self,
         urls: &[Url],

@@ -20,9 +20,10 @@ const NOTES_MAX: usize = 100;
 /// How much of an ignored key a note repeats.
 const KEY_CHARACTERS_MAX: usize = 100;
 
-/// The keys of a section, each with its flag.
+/// The keys of a section, each with the flag that it stands for.
 type Keys = &'static [(&'static str, &'static str)];
 
+/// The sections of etcd's file, each with its name and its keys.
 const SECTIONS: [(&str, Keys); 3] = [
     (
         "client-transport-security",
@@ -72,6 +73,7 @@ pub fn is_yaml(path: &Path, text: &str) -> bool {
     }
     let is_setting = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let Some(first) = text.lines().map(str::trim).find(is_setting) else { return false };
+    // TOML begins with `[table]`, or has `=` before any colon.
     !first.starts_with('[') && first.chars().find(|c| [':', '='].contains(c)) != Some('=')
 }
 
@@ -141,7 +143,8 @@ impl File<'_> {
                 None => self.ignore(entry, || hint_at_top(&key)),
             }
         }
-        // Last, since etcd reads only the section where both have a setting.
+        // The sections come last, so that they win: if a setting is both at the top and in a
+        // section, etcd reads only the section.
         for (section, keys) in sections {
             match section {
                 Some(Entry { value: Node::Table(entries), .. }) => self.read_section(entries, keys)?,
@@ -170,7 +173,8 @@ impl File<'_> {
         Ok(())
     }
 
-    /// The entries by their keys in lower case.
+    /// The entries by their keys in lower case. Of a repeated key the last entry stays, and each
+    /// earlier one gets a note.
     fn last_of_each<'e>(&mut self, entries: &'e [Entry]) -> BTreeMap<String, &'e Entry> {
         let mut last = BTreeMap::new();
         for entry in entries {
@@ -199,8 +203,9 @@ impl File<'_> {
         Ok(())
     }
 
+    /// Notes an unknown key, with a hint at what was meant.
     fn ignore(&mut self, Entry { key, line, .. }: &Entry, hint: impl FnOnce() -> Option<String>) {
-        // A hint compares the key with every flag.
+        // A hint compares the key with every flag, which is too costly for a flood of unknown keys.
         let hint = if self.notes.len() < NOTES_MAX { hint() } else { None };
         let key = shown(key);
         let hint = hint.map(|hint| format!(": {hint}")).unwrap_or_default();
@@ -208,6 +213,7 @@ impl File<'_> {
     }
 }
 
+/// A key as a note shows it, cut to [`KEY_CHARACTERS_MAX`].
 fn shown(key: &str) -> String {
     match key.char_indices().nth(KEY_CHARACTERS_MAX) {
         Some((end, _)) => format!("{}…", &key[..end]),
@@ -225,6 +231,7 @@ fn hint_at_top(key: &str) -> Option<String> {
 }
 
 fn hint_in_section(key: &str, keys: Keys) -> Option<String> {
+    // The user may have written the name of a flag where the section has a shorter key for it.
     let of_flag = keys.iter().find(|(_, flag)| *flag == key).map(|(known, _)| *known);
     if of_flag.is_none() && catalogue::name(key).is_some() {
         return Some("it belongs at the top level, without indentation".to_owned());
@@ -253,7 +260,8 @@ fn flag_value(name: Name, text: &str) -> String {
     }
 }
 
-/// The items with commas; `None` if one is a list or a table, or if aliases make them too long.
+/// The items, separated by commas; `None` if one is a list or a table, or if YAML's aliases make
+/// them longer than a file may be.
 fn joined(items: &[Node]) -> Option<String> {
     let mut texts = Vec::new();
     for item in items {

@@ -1,8 +1,11 @@
 //! Finds out whether the other members of a cluster run etcd, and whether they serve.
 //!
-//! They are asked at their peer URLs, because only those accept this member's certificate. There
-//! `/members` names the cluster. Since etcd 3.5, `/downgrade/enabled` makes a linearizable read, so
-//! it answers only with a leader. Neither changes anything.
+//! The answer explains a join that has failed, and keeps a forced start from creating a second
+//! cluster.
+//!
+//! The members are asked at their peer URLs, because only those accept this member's certificate.
+//! There `/members` names the cluster. Since etcd 3.5, `/downgrade/enabled` makes a linearizable
+//! read, so it answers only with a leader. Neither changes anything.
 
 use std::time::Duration;
 
@@ -75,6 +78,7 @@ async fn find_running(
     Some(OtherEtcd { url: etcd.url.to_owned(), serves: serving.is_some() })
 }
 
+/// Asks the member `id` at one of its URLs; `None` unless an etcd of this cluster answers.
 async fn ask<'m>(options: &Options, cluster_id: u64, id: u64, url: &'m str) -> Option<Running<'m>> {
     let (cluster, members) = members(options, url).await?;
     if cluster != cluster_id {

@@ -1,8 +1,8 @@
 //! Tells when the member's certificates expire, in a metric and in the log.
 //!
 //! Open connections outlive their certificates, so nothing else shows an expiry before the next
-//! restart. The files are read at each scrape and once a minute. As for connections, renewed files
-//! count only once they can be used together.
+//! restart. The files are read at each scrape and once a minute. Renewed files count only once they
+//! can be used together, because connections use the old ones until then.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,7 +25,8 @@ use crate::config::certificates::TlsFiles;
 
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-/// Warnings begin so many days ahead. Tools usually renew 30 days ahead, and cause none.
+/// Warnings begin this many days before an expiry. Tools usually renew 30 days before it, and so
+/// cause none.
 const WARNING_DAYS: i64 = 28;
 
 /// Registers the metric, and logs warnings for as long as the metrics exist.
@@ -57,11 +58,12 @@ struct Port {
     files: Vec<File>,
 }
 
+/// A file with certificates, and the flag that names it.
 #[derive(Debug)]
 struct File {
     flag: &'static str,
     path: PathBuf,
-    /// Its certificate that expires first, as it is in use.
+    /// The certificate that expires first, in the last content that could be used.
     first: Option<Expiry>,
     /// The days that were left at the last warning about that certificate.
     warned: Option<i64>,
@@ -81,7 +83,7 @@ impl Expiries {
         Expiries(Arc::new(Mutex::new(clients.into_iter().chain(peers).collect())))
     }
 
-    /// The ports, after a look at their files.
+    /// Locks the ports, and reads their files again.
     fn lock(&self) -> MutexGuard<'_, Vec<Port>> {
         let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         ports.iter_mut().for_each(Port::refresh);
@@ -130,6 +132,7 @@ impl EncodeMetric for Expiries {
 }
 
 impl Port {
+    /// `own` and `authorities` are the flags that name the certificate and the trusted authorities.
     fn new(tls: &TlsFiles, own: &'static str, authorities: &'static str) -> Port {
         let paths = [
             (own, Some(&tls.certificate)),
@@ -142,6 +145,7 @@ impl Port {
         Port { tls: tls.clone(), files: paths.into_iter().filter_map(file).collect() }
     }
 
+    /// Takes over the expiries in the files, if they have changed and the files can be used.
     fn refresh(&mut self) {
         let found: Vec<_> = self.files.iter().map(|file| first_expiry(&file.path)).collect();
         if self.files.iter().map(|file| &file.first).eq(&found) || !self.can_be_used() {
@@ -157,6 +161,7 @@ impl Port {
 
     /// Whether all files can be read, and each certificate matches its key.
     fn can_be_used(&self) -> bool {
+        // Each pair is tested by loading it as a server's, also the one for dialing.
         let dialing = self.tls.client_pair.clone();
         let dialing = dialing.map(|(certificate, private_key)| TlsFiles {
             certificate,
@@ -172,6 +177,7 @@ impl Port {
 /// same name and key, does not count.
 fn first_expiry(path: &Path) -> Option<Expiry> {
     let pem = synod_transport::read_credentials(path).ok()?;
+    // The latest expiry for each subject and public key.
     let mut latest = BTreeMap::new();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
         let certificate = certificate.ok()?;

@@ -33,14 +33,16 @@ pub fn raise_limit() -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     pub connections: usize,
-    /// Including the first one, which is the process's.
+    /// The threads for connections, including the first one, which is the process's.
     pub threads: NonZeroUsize,
-    /// The files that neither needs, with which the store keeps more of its own open.
+    /// The files that connections and threads do not need. The store uses them to keep more of its
+    /// own open.
     pub spare_files: usize,
 }
 
 impl Share {
-    /// As much of this share as each of `members` in this process can have.
+    /// As much of this share as each of `members` in this process can have, if the process may open
+    /// `files_max` files.
     pub fn within(self, files_max: u64, members: usize) -> Result<Share, Failure> {
         let members = members.max(1) as u64;
         let needed = PROCESS_FILES + members * (MEMBER_FILES + CONNECTIONS_MIN);
@@ -50,6 +52,7 @@ impl Share {
              (LimitNOFILE= in a unit file, or ulimit -n in a shell)"
             )));
         }
+        // The files that each member has for its connections and its further threads.
         let left = (files_max - PROCESS_FILES) / members - MEMBER_FILES;
         // Threads are of no use without connections, so they get at most half.
         let further = (self.threads.get() as u64 - 1).min((left - CONNECTIONS_MIN) / 2 / THREAD_FILES);

@@ -1,4 +1,4 @@
-//! Connects a member to the etcd that its cluster follows.
+//! Connects a member to the source that its cluster follows: an etcd, or a Synod cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,12 +16,15 @@ use crate::config::serve::ServeConfig;
 const PASSWORD_BYTES_MAX: u64 = 4_096;
 const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Each connection reads the certificates again, because a move may outlast them.
+/// A member of the source, as the client's options with its one URL. Each connection reads the
+/// certificates again, because a move may outlast them.
 #[derive(Debug)]
 struct Member(Options);
 
 impl Member {
-    /// Makes only a handshake, and sends nothing. It needs no files, which may be what has failed.
+    /// Whether the member answers a TLS handshake. If so it runs, and a certificate is the reason
+    /// why a connection has failed. This sends nothing else, and needs no files, which may be what
+    /// has failed.
     async fn answers_with_tls(&self) -> bool {
         let mut bare = Options::to([self.name()]);
         bare.skip_verification = true;
@@ -53,7 +56,8 @@ impl Dial for Member {
     }
 }
 
-/// Each login reads the file again, because a move may outlast the password.
+/// A user of the source, with the file that has the password. Each login reads the file again,
+/// because a move may outlast the password.
 struct PasswordFile {
     user: String,
     path: PathBuf,
@@ -79,6 +83,8 @@ impl Login for PasswordFile {
     }
 }
 
+/// The server's options for following. It reads the certificates and the password once, so that a
+/// mistake in them stops the start.
 pub fn options(serve: &ServeConfig) -> Result<FollowOptions, Failure> {
     let config = &serve.follow;
     let mut options = FollowOptions {

@@ -1,4 +1,10 @@
 //! `--force-new-cluster`: when it acts, when it is refused, and when it has no effect.
+//!
+//! The flag acts only once. A start with it leaves a mark in the data directory, as a restore does,
+//! and `can_be_forced` is false until a start without the flag removes that mark.
+//!
+//! Before it acts, the member asks the others in an *inquiry* ([`ForceInquiry`]), and refuses if
+//! they object, for example because one has newer data.
 
 use synod_cli_support::Failure;
 use synod_server::engine::{
@@ -31,13 +37,15 @@ pub fn force_new_cluster(config: &ServeConfig) -> Result<Option<&'static str>, F
     }
     let member = member(config)?;
     let read = || data_to_force(&member).map_err(|error| refusal(config, &error.into()));
-    // A single member has nobody to ask, but its own error may pass too.
+    // A single member has nobody to ask. But `is_waiting` says that it cannot read a part of its
+    // own log, and that error may pass.
     if is_alone(&member) && read()?.is_waiting {
         return Err(Failure::usage(format!(
             "--force-new-cluster: {}",
             ForceInquiry::unreadable_log(&member)
         )));
     }
+    // The survivors are the other members that still run in a divided keyspace. They stay members.
     let survivors = unless_refused(config, &member, read, || {
         let survivors = runtime_to_ask()?.block_on(survivors(&member, &peer_options(config)?));
         force_new_cluster_with(&member, &survivors).map_err(|error| refusal(config, &error.into()))?;
@@ -107,7 +115,7 @@ fn unless_refused<T>(
     if is_alone(member) {
         return force();
     }
-    // Its thread answers the other members while this one works on the disk.
+    // The runtime's thread answers the other members while this thread works on the disk.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::internal(format!("cannot start a thread: {error}")))?;
     let inquiry = ForceInquiry::open(
@@ -132,6 +140,8 @@ fn unless_refused<T>(
         force()
     });
 
+    // Other members that are being forced must learn that this one may have data that it cannot
+    // read. They would otherwise take it for lost when it has exited.
     if forced.is_err() && !has_read_all {
         runtime.block_on(inquiry.warn_rivals());
     }
@@ -145,7 +155,8 @@ fn is_alone(member: &MemberConfig) -> bool {
     member.members.iter().all(|other| other.id == member.member_id)
 }
 
-/// Fails if another member runs etcd, which does not tell the end of its log on its peer port.
+/// Fails if another member runs etcd. etcd does not tell the end of its log on its peer port, so
+/// the inquiry cannot compare its data.
 async fn refuse_beside_etcd(config: &ServeConfig, member: &MemberConfig) -> Result<(), String> {
     match etcd_peers::other_member(config, member).await {
         Some(OtherEtcd { url, serves: true }) => Err(format!(

@@ -28,8 +28,10 @@ const QUIET_RESTARTS: u32 = 4;
 /// Handles to the running members. They act for an anonymous client, never for the member.
 #[derive(Default)]
 pub struct LocalMembers {
+    /// The handles, by member id.
     backends: Mutex<BTreeMap<u64, MemberHandle>>,
-    /// Whether the member that crashed last had no users.
+    /// Whether the member that crashed last had no users. It answers for the cluster while no
+    /// member runs.
     was_open: AtomicBool,
 }
 
@@ -60,12 +62,14 @@ impl LocalMembers {
         self.lock().values().cloned().collect()
     }
 
-    /// Whether the cluster is known to have no users.
+    /// Whether the cluster is known to have no users, so that the pages need no login.
     pub fn is_open(&self) -> bool {
         let backends = self.lock();
         if backends.is_empty() {
             return self.was_open.load(Ordering::Relaxed);
         }
+        // A member that is new or behind is guarded, because it may not know of the users yet. So
+        // at least one member must be sure.
         backends.values().all(|backend| !backend.has_users())
             && backends.values().any(|backend| !backend.is_guarded())
     }
@@ -126,6 +130,7 @@ pub async fn supervise(
     Orders(mut orders): Orders,
     shutdown: &Shutdown,
 ) -> Stop {
+    // The restart of the member that is down. It never resolves while all members run.
     let mut restarting: LocalBoxFuture<'_, (&ServeConfig, Running, Turn)> = pending().boxed_local();
     loop {
         tokio::select! {
@@ -157,7 +162,8 @@ pub async fn supervise(
     }
 }
 
-/// Starts a member, however long its ports or its files are taken. The others keep serving.
+/// Starts a member, and tries again for as long as that fails, as when its ports or its files are
+/// taken. The others keep serving.
 async fn restart(config: &ServeConfig, threads: Threads) -> Running {
     let mut failures = 0;
     loop {

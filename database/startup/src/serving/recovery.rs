@@ -1,4 +1,5 @@
-//! The starts of a member that has lost data, and repairs itself.
+//! The steps by which `synod serve` starts a member that has lost data, so that it repairs itself
+//! from the other members.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -22,8 +23,10 @@ pub fn set_diverged_aside(config: &ServeConfig) -> Result<bool, Failure> {
 pub fn rejoin(config: &ServeConfig) -> Result<bool, Failure> {
     let member = member(config)?;
     let tls = peer_options(config)?;
+    // Whether a member that the cluster knows is this one.
     let is_own = |cluster: &Membership, known: &KnownMember| {
-        // With another token, the flags of a founder mean a new cluster at the same addresses.
+        // Equal URLs are not enough: with another token, the flags of a founder mean a new cluster
+        // at the same addresses.
         let is_meant =
             config.initial_cluster_state == ClusterState::Existing || cluster.cluster_id == config.cluster_id;
         known.id == config.member_id || (is_meant && is_at_own_urls(config, known))
@@ -51,7 +54,8 @@ pub fn rejoin(config: &ServeConfig) -> Result<bool, Failure> {
 pub fn restart() -> Failure {
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
-    // An upgrade may have replaced the file.
+    // An upgrade may have replaced the program's file. The path from `current_exe` does not exist
+    // then, but this link still leads to the running program.
     let running = std::path::PathBuf::from("/proc/self/exe");
     let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or(running);
     synod_cli_support::log::flush();

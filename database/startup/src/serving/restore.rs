@@ -18,7 +18,8 @@ pub fn restore(
     plan: &RestorePlan,
     later: &mut Continuation<'_>,
 ) -> Result<(Restored, Vec<String>), Failure> {
-    // The id of the cluster needs a hash of the whole file, which takes hours for a disk image.
+    // This quick check comes first. The id of the cluster needs a hash of the whole file, which
+    // takes hours if the file is a disk image, and not a snapshot.
     check_restorable(file).map_err(|error| Failure::usage(error.to_string()))?;
     let unreadable = |error| Failure::usage(format!("{}: {error}", file.display()));
     let founded = id_with_plan(config.cluster_id, plan);
@@ -49,8 +50,10 @@ pub fn restore(
 /// Mixes the plan into a cluster's id, since members with different revisions or shards must not
 /// form one cluster.
 fn id_with_plan(cluster_id: u64, plan: &RestorePlan) -> u64 {
-    /// Earlier releases choose other shards, because they count the history that a bump compacts.
+    /// A bit that keeps members of earlier releases out. After a bump of the revision they choose
+    /// other shards, because they count the history that the bump compacts.
     const DIVIDED_AFTER_BUMP: u64 = 1 << 48;
+    // Reversed, the number of copies is in the highest bits, away from those of the bump.
     let id = cluster_id.wrapping_add(plan.bump_revision) ^ u64::from(plan.copies).reverse_bits();
     if plan.copies > 0 && plan.bump_revision > 0 { id ^ DIVIDED_AFTER_BUMP } else { id }
 }

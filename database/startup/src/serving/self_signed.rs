@@ -16,7 +16,7 @@ use crate::config::urls::Url;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 const YEARS_MAX: u32 = 1_000;
-/// Clocks of clients may be behind.
+/// A certificate is valid from this long ago, because the clocks of clients may be behind.
 const BACKDATED: Duration = Duration::from_secs(60 * 60);
 
 /// Creates the requested certificates unless they exist. They are kept, so that clients can trust
@@ -49,7 +49,7 @@ pub fn create_one<'u>(files: &TlsFiles, urls: impl Iterator<Item = &'u Url>) -> 
     let (certificate, key) = make(hosts, years).map_err(|error| failed(&error))?;
     let write = || {
         fs::create_dir_all(files.certificate.parent().expect("it is in a folder"))?;
-        // The key last: without it both are made anew.
+        // The key is written last, because without it the next start makes both anew.
         write_privately(&files.certificate, &certificate)?;
         write_privately(&files.private_key, &key)
     };

@@ -41,7 +41,7 @@ pub struct Shutdown {
 #[derive(Clone, Default)]
 struct Members(Arc<Mutex<Vec<(String, Arc<Metrics>)>>>);
 
-/// A member's failure, which ends the process.
+/// The message of the first failure of a member, which ends the process.
 type FirstFailure = Arc<OnceLock<String>>;
 
 impl Shutdown {
@@ -109,7 +109,8 @@ impl Shutdown {
     }
 }
 
-/// Runs a task that the process cannot do without, and that belongs to no member.
+/// Runs a task that the process cannot do without, and that belongs to no member. A panic in it
+/// ends the process. `doing` names the task in the message.
 pub async fn exit_on_panic<T>(doing: &str, task: impl Future<Output = T>) -> T {
     let ended = AssertUnwindSafe(task).catch_unwind().await;
     // The panic itself has been logged.
@@ -173,7 +174,8 @@ impl Members {
         })
     }
 
-    /// The stalled parts of members, to follow a reason.
+    /// The first complaint of each member that has one, as text to append to the reason for an
+    /// exit.
     fn complaints(&self) -> String {
         let of_member = |(name, metrics): &(String, Arc<Metrics>)| {
             let complaints = metrics.health.complaints();

@@ -25,12 +25,13 @@ const TIME_AFTER_REPORT: Duration = Duration::from_secs(300);
 
 /// Takes over the data of an etcd that used this directory. Returns whether there was any.
 ///
-/// After a signal the failure has the exit code 0.
+/// A signal interrupts the work with a `Failure` whose exit code is 0.
 pub fn take_over_etcd(config: &ServeConfig) -> Result<bool, Failure> {
     let mut options = TakeOverOptions::default();
     options.wal_dir.clone_from(&config.wal_dir);
     options.force_new_cluster = config.force_new_cluster;
     options.quota_bytes = config.quota_bytes.unwrap_or(0);
+    // A forced take-over first asks the other members that etcd's data lists.
     if config.force_new_cluster
         && let Some(etcd) = members_of_etcd(&config.data_dir, &options).map_err(failure)?
     {
@@ -71,8 +72,8 @@ fn take_over(config: &ServeConfig, options: &TakeOverOptions) -> Result<bool, Fa
     Ok(true)
 }
 
-/// After a failure of the system, such as a full disk, a service manager must try again. A refusal
-/// of the data would only be repeated.
+/// Chooses the exit code for an error. After a failure of the system, such as a full disk, a
+/// service manager must try again. A refusal of the data would only be repeated.
 fn failure(error: TakeOverError) -> Failure {
     let may_pass = match &error {
         TakeOverError::Interrupted => {
@@ -80,6 +81,7 @@ fn failure(error: TakeOverError) -> Failure {
             return Failure { exit: Exit::Fine, message: None };
         }
         TakeOverError::Restore(RestoreError::File { source, .. }) => {
+            // `WouldBlock` means that another process has locked etcd's file.
             source.raw_os_error().is_some() || source.kind() == ErrorKind::WouldBlock
         }
         TakeOverError::Restore(

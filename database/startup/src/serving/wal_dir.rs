@@ -35,11 +35,11 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
         builder.recursive(true).mode(0o700).create(directory).map_err(|error| failed(directory, &error))?;
     }
     if link.exists() {
-        // The flag names the usual place.
+        // Creating `wanted` has created `member/wal`, so the flag names the usual place.
         return Ok(());
     }
     let mut entries = fs::read_dir(&wanted).map_err(|error| failed(&wanted, &error))?;
-    // A fresh file system has this folder.
+    // The directory must be empty, except for `lost+found`, which a fresh file system has.
     if entries.any(|entry| entry.is_ok_and(|entry| entry.file_name() != "lost+found")) {
         return Err(Failure::usage(format!(
             "--wal-dir {}: expected an empty directory for the log of a new member, found files in it. If this member \
@@ -50,6 +50,7 @@ pub fn link(data_dir: &Path, wal_dir: &Path) -> Result<(), Failure> {
     symlink(&wanted, &link).map_err(|error| failed(&link, &error))
 }
 
+/// The failure for a log that is at `place` instead of `wanted`, with the commands to move it.
 fn is_elsewhere(link: &Path, place: &Path, wanted: &Path) -> Failure {
     let [link, place, wanted] = [link, place, wanted].map(quoted);
     Failure::usage(format!(

@@ -14,7 +14,7 @@ const fn switch(name: &'static str, neutral: &'static str, reason: &'static str)
     RefusedFlag { name, kind: Kind::Switch, neutral, is_ignored: false, reason }
 }
 
-/// A flag whose other values are ignored, too.
+/// Makes a flag's other values cause a note instead of a refusal.
 const fn ignored(flag: RefusedFlag) -> RefusedFlag {
     RefusedFlag { is_ignored: true, ..flag }
 }
@@ -34,7 +34,7 @@ const DEFRAGMENTATION: &str = "Synod keeps serving while it defragments; remove 
 const OBSOLETE: &str = "etcd ignores it too; remove the flag";
 const COMPACTION: &str = "compaction limits its speed automatically; remove the flag";
 
-/// The refused flags, in the order of etcd's help.
+/// The unsupported flags, in the order of etcd's help.
 pub const FLAGS: &[RefusedFlag] = &[
     ignored(value("max-snapshots", "5", "Synod keeps no separate snapshot files; remove the flag")),
     ignored(value("max-wals", "5", "old log files are deleted automatically; remove the flag")),

@@ -1,7 +1,7 @@
 //! The first document of a YAML text as a tree.
 //!
-//! The library's own tree has no lines and refuses repeated keys, so this one is built from the
-//! parser's events.
+//! The tree of `yaml_rust2` has no line numbers and refuses repeated keys, so this one is built
+//! from the parser's events. An alias shares the node of its anchor, and does not copy it.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -10,7 +10,8 @@ use std::str::Chars;
 use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::TScalarStyle;
 
-/// These two limits bound the depth of the tree, and with it the use of the stack.
+/// These two limits bound the depth of the tree, and with it the use of the stack. The anchors
+/// count because an alias puts a whole subtree in place without nesting in the text.
 const DEPTH_MAX: usize = 16;
 const ANCHORS_MAX: usize = 128;
 /// The most entries that all `<<` together take from other tables. Each alias can take thousands.
@@ -38,7 +39,8 @@ pub struct Entry {
 /// A line, and the problem there.
 pub type SyntaxError = (usize, String);
 
-/// Parses the first document, and returns its first line too; [`Node::Null`] if there is none.
+/// Parses the first document, and returns it with the number of its first line. The node is
+/// [`Node::Null`] if there is no document.
 pub fn parse(text: &str) -> Result<(Node, usize), SyntaxError> {
     let mut builder = Builder { parser: Parser::new_from_str(text), anchors: BTreeMap::new(), merged: 0 };
     loop {
@@ -54,7 +56,9 @@ pub fn parse(text: &str) -> Result<(Node, usize), SyntaxError> {
 
 struct Builder<'t> {
     parser: Parser<Chars<'t>>,
+    /// The nodes that have an anchor, by the parser's number for it.
     anchors: BTreeMap<usize, Node>,
+    /// The number of entries that `<<` has taken so far.
     merged: usize,
 }
 
