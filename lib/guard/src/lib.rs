@@ -91,7 +91,7 @@ pub const SOURCE: &str = include_str!("lib.rs");
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// The members, if they never change.
+    /// The list of members, if it never changes; `None` for a group whose members can change.
     pub members: Option<BTreeSet<NodeId>>,
     /// Whether a node on an empty disk must meet all `members` before it takes a message.
     pub is_unanimous: bool,
@@ -125,8 +125,11 @@ synod_machine::flaws! {
 /// The circumstances of a start.
 #[derive(Clone, Copy, Debug)]
 pub struct Start {
+    /// The number of durable records in the log, including forgotten ones.
     records: u64,
+    /// The random number of the life that begins.
     life: u64,
+    /// The time since 1970. A disk that takes over gets at least this as its generation.
     seconds: u64,
 }
 
@@ -163,11 +166,15 @@ pub struct Guard {
     ledger: Ledger,
     /// The revision of the ledger that is durable.
     saved: u64,
-    /// What greetings show. A new generation gets here only when a crash cannot undo it.
+    /// The identity that greetings show. It follows the saved ledger, so that no peer sees a new
+    /// generation that a crash could undo.
     shown: Identity,
-    /// The peers that this life has accepted, each with the revision that has their sighting.
+    /// The peers that this life has accepted, each with the revision of the ledger that must be
+    /// durable before its messages are admitted.
     met: BTreeMap<NodeId, u64>,
+    /// The peers whose links are closed in this life, each with the reason.
     conflicts: BTreeMap<NodeId, Conflict>,
+    /// Why this life must stop, once a greeting has shown that it must.
     stopped: Option<Refusal>,
     me: NodeId,
 }
@@ -185,13 +192,17 @@ impl Guard {
         start: Start,
     ) -> Result<Guard, Refusal> {
         let is_empty = start.records == 0;
+        // A disk gets the number of its first life. An empty one that may take over begins with the
+        // time as its generation, so that it outranks the disks that began earlier.
         let mut ledger = ledger.unwrap_or_else(|| {
             let generation = if options.takes_over && is_empty { start.seconds } else { 0 };
             Ledger::new(Identity::new(start.life, generation), is_empty)
         });
+        // The refusal of an earlier life is dropped if this life may take over in spite of it.
         match ledger.refusal.take() {
             Some(Refusal::EmptyDisk(_) | Refusal::OldCopy(_)) if options.takes_over => {}
-            // The peer may be left from an earlier group, so it is asked again.
+            // The peer that refused the empty disk may be left from an earlier group. So the node
+            // starts, and waits to ask that peer again (`awaited`).
             Some(refusal @ Refusal::EmptyDisk(_)) => ledger.refusal = Some(refusal),
             Some(Refusal::Replaced(_)) if options.takes_over && options.reclaims => {}
             Some(refusal) => return Err(refusal),
@@ -237,7 +248,7 @@ impl Guard {
         Greeting { sender: self.shown.clone(), receiver: self.ledger.peers.get(&peer).copied() }
     }
 
-    /// Takes the greeting of a peer.
+    /// Judges the greeting of a peer, and notes the result in the ledger.
     ///
     /// # Errors
     /// When this node must stop. The driver saves the ledger first. Every later call fails too.
@@ -252,7 +263,10 @@ impl Guard {
         meeting
     }
 
+    /// Compares in both directions: this node with the peer's sighting of it (`receiver`), and the
+    /// peer (`sender`) with this node's sighting of the peer.
     fn judge(&mut self, peer: NodeId, Greeting { sender, receiver }: &Greeting) -> Result<Meeting, Refusal> {
+        // This is the sighting that replaces the old one, `seen`, if the peer is accepted.
         let Some(sighting) = sender.sighting() else { return Ok(Meeting::Outdated) };
         let Ledger { own, peers, is_new, .. } = &self.ledger;
         let flaws = self.options.flaws;
@@ -264,11 +278,16 @@ impl Guard {
             return self.conflict(peer, Conflict::Members(list.clone()));
         }
         let seen = peers.get(&peer);
+        // Both are false unless a flaw is switched on.
         let trusts_own = if *is_new { flaws.empty_disk_votes } else { flaws.foreign_disk_votes };
         let trusts_theirs = flaws.foreign_disk_votes || (flaws.empty_disk_votes && sighting.earlier == 0);
+        // `mine` judges this node's disk, and `theirs` the peer's. Without a sighting, any disk
+        // fits.
         let mine = receiver.map_or(Fit::Continues, |seen| own.fit(&seen, flaws, trusts_own));
         let theirs = seen.map_or(Fit::Continues, |seen| sender.fit(seen, flaws, trusts_theirs));
-        // All disks of a younger group have higher generations, so that alone proves nothing.
+        // Whether to believe the peer if it reports that this node was replaced. A higher
+        // generation alone proves nothing, because all disks of a younger group have one. So this
+        // node must know the peer by its present disk, or know no peer at all.
         let is_known = seen.map_or(peers.is_empty(), |seen| seen.disk == sighting.disk);
 
         match (mine, theirs) {
@@ -276,32 +295,41 @@ impl Guard {
             // That peer stops when it gets this node's greeting, or this greeting is an old one.
             (Fit::Continues, Fit::Old | Fit::Replaced) => return Ok(Meeting::Outdated),
             (Fit::Continues, Fit::Other) => return self.conflict(peer, Conflict::TheirDisk),
-            // Each of the two knows the other by another disk, so they come from two groups.
+            // Each of the two knows the other by another disk, so they come from two groups. That
+            // is a conflict, as below.
             (Fit::Other | Fit::Replaced, Fit::Other | Fit::Replaced) => {}
+            // From here on, this node's own disk does not fit the peer's sighting.
             _ if self.may_take_over(peer, mine, *receiver, is_known) => {
                 let generation = receiver.map_or(0, |seen| seen.generation).saturating_add(1);
                 self.ledger.own.take_over(self.start.life, generation.max(self.start.seconds));
                 self.ledger.revision += 1;
                 return Ok(Meeting::TookOver);
             }
-            // A copy has displaced it. If it took over at its next start, the two would take turns.
+            // A copy of this disk has displaced this node. The refusal is `Replaced`, because after
+            // `OldCopy` it would take over at its next start, and the two would take turns.
             (Fit::Old, Fit::Continues) if self.options.takes_over => {
                 return self.refuse(Refusal::Replaced(peer));
             }
             (Fit::Old, Fit::Continues) => return self.refuse(Refusal::OldCopy(peer)),
-            // The empty disk of a node that does not take over has the lowest generation.
+            // An empty disk that does not take over has generation 0. So it can look replaced,
+            // although it has only lost its data.
             (Fit::Other | Fit::Replaced, Fit::Continues) if *is_new && !self.options.takes_over => {
+                // The next start waits for the peer that the refusal names. If the peer of an
+                // earlier refusal is still awaited, it stays the one that is named.
                 let witness = if self.options.is_unanimous { None } else { self.awaited().next() };
                 return self.refuse(Refusal::EmptyDisk(witness.unwrap_or(peer)));
             }
             (Fit::Replaced, Fit::Continues) if is_known => {
                 return self.refuse(Refusal::Replaced(peer));
             }
+            // The peer may be the one that is wrong.
             _ => {}
         }
         self.conflict(peer, Conflict::OwnDisk)
     }
 
+    /// Notes the sighting of a peer whose greeting fits. A node on an empty disk is let in as soon
+    /// as it awaits no further peer.
     fn accept(&mut self, peer: NodeId, sighting: Sighting) -> Meeting {
         self.conflicts.remove(&peer);
         if self.ledger.peers.get(&peer).is_none_or(|seen| !seen.is_of_life(&sighting)) {
@@ -309,6 +337,7 @@ impl Guard {
             self.ledger.revision += 1;
             self.met.insert(peer, self.ledger.revision);
         }
+        // If there is no entry yet, an earlier life of this node has already saved the sighting.
         self.met.entry(peer).or_insert(self.saved);
         if self.ledger.is_new && self.awaited().next().is_none() {
             self.ledger.is_new = false;
@@ -322,31 +351,42 @@ impl Guard {
         Meeting::Accepted
     }
 
-    /// A node that the peer has accepted in this life was displaced by another, and must yield,
-    /// unless that one has the same generation and a lower disk number.
+    /// Whether this node takes the next generation, given that its disk does not fit `seen`, the
+    /// peer's sighting of it.
+    ///
+    /// An old copy, an empty disk and a node that reclaims its id have a claim, but only until they
+    /// have met this peer. If the peer's sighting changes after that, another node has displaced
+    /// this one. It must then yield, unless the other has the same generation and a lower disk
+    /// number.
     fn may_take_over(&self, peer: NodeId, fit: Fit, seen: Option<Sighting>, is_known: bool) -> bool {
         let wins_tie = fit == Fit::Other && seen.is_some_and(|seen| seen.disk < self.ledger.own.disk);
         let has_claim = fit == Fit::Old || self.ledger.is_new || (self.options.reclaims && is_known);
         self.options.takes_over && (wins_tie || (has_claim && !self.has_met(peer)))
     }
 
-    /// The refusal is saved, since the peer that knows may be down at the next start.
+    /// Stops this node, and puts the refusal into the ledger, since the peer that knows better may
+    /// be down at the next start.
     fn refuse(&mut self, refusal: Refusal) -> Result<Meeting, Refusal> {
         self.ledger.refusal = Some(refusal.clone());
         self.ledger.revision += 1;
         Err(refusal)
     }
 
+    /// Keeps the link to a peer closed. Fails if this node is more likely to be wrong than its
+    /// peers. That refusal is not saved, so the next start tries again.
     fn conflict(&mut self, peer: NodeId, conflict: Conflict) -> Result<Meeting, Refusal> {
         // Strangers with lists of their own have no say about this group.
         if self.ledger.own.members.as_ref().is_some_and(|members| !members.contains(&peer)) {
             return Ok(Meeting::Conflict(conflict));
         }
         self.conflicts.insert(peer, conflict.clone());
+        // The group is made up of the listed members, the peers that were ever accepted, and those
+        // in a conflict. All conflicts count against this node, except those about a peer's disk.
         let own = self.ledger.own.members.iter().flatten();
         let group: BTreeSet<_> = own.chain(self.ledger.peers.keys()).chain(self.conflicts.keys()).collect();
         let others = group.into_iter().filter(|node| **node != self.me).count();
         let against = self.conflicts.values().filter(|conflict| **conflict != Conflict::TheirDisk).count();
+        // The peers against this node must be a majority of the whole group, which includes it.
         let is_outvoted = against * 2 > others + 1;
         // A node without a past has no reason to trust its own settings more than those of a peer.
         let has_no_past = self.ledger.is_new && self.ledger.peers.is_empty();
@@ -370,7 +410,7 @@ impl Guard {
 
     /// Notes the number of durable records that an admitted message states for its sender.
     pub fn observe(&mut self, peer: NodeId, records: u64) {
-        // Whoever has contradicted this node under that id was not the admitted peer.
+        // The admitted life is still running, so a conflict under its id came from another node.
         self.conflicts.remove(&peer);
         if let Some(seen) = self.ledger.peers.get_mut(&peer).filter(|seen| seen.records < records) {
             seen.records = records;
@@ -386,8 +426,8 @@ impl Guard {
         }
     }
 
-    /// The ledger, if it has changed since it was last saved. A new number of records may wait for
-    /// some seconds.
+    /// The ledger, if it has changed since it was last saved. If only a number of records has
+    /// changed, the driver may put the save off for some seconds.
     pub fn unsaved(&self) -> Option<&Ledger> {
         (self.ledger.revision > self.saved).then_some(&self.ledger)
     }
@@ -407,6 +447,7 @@ impl Guard {
         let Ledger { is_new, peers, refusal, .. } = &self.ledger;
         let options = &self.options;
         let members = options.members.as_ref();
+        // The peer that has refused an earlier life. It is not awaited if it is not on the list.
         let witness = match refusal {
             Some(Refusal::EmptyDisk(peer)) if !options.is_unanimous => Some(peer),
             _ => None,
