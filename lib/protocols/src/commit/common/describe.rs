@@ -1,4 +1,5 @@
-//! The parts of their descriptions that all protocols share.
+//! The parts that the descriptions (`Describe`) of all three commit protocols share. They run the
+//! protocols on `Accounts`.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,8 +12,10 @@ use synod_machine::*;
 use super::invariants::CommitNode;
 use super::*;
 
+/// The letters of `role_letter`, with their names.
 pub const ROLES: &[(char, &str)] = &[('?', "in doubt"), ('C', "coordinating")];
 
+/// A node's letter in diagrams. A node that is both in doubt and coordinating counts as in doubt.
 pub fn role_letter(node: &impl CommitNode, state: &LogState<Accounts>) -> char {
     if !state.prepared.is_empty() {
         '?'
@@ -23,7 +26,8 @@ pub fn role_letter(node: &impl CommitNode, state: &LogState<Accounts>) -> char {
     }
 }
 
-/// Parses a command such as `commit 7 n2=a+5 n3=b-5,c?`.
+/// Parses a command such as `commit 7 n2=a+5 n3=b-5,c?`. That is transaction 7, in which `n2` adds
+/// 5 to the account `a`, and `n3` subtracts 5 from `b` and reads `c`.
 pub fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command<Vec<Operation>>, TextError> {
     if name != "commit" {
         return Err(TextError::Unknown);
@@ -31,6 +35,7 @@ pub fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command<Ve
     let number = arguments.at(0)?;
     let mut work = BTreeMap::new();
     for (node, operations) in &arguments.0 {
+        // The argument without a key is the number.
         let Some(node) = node else { continue };
         let participant = parse(node)?;
         let operations = operations.split(',').map(parse).collect::<Result<_, _>>()?;
@@ -69,6 +74,7 @@ impl<B: Kinds> Kinds for Message<B> {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show.
 words! {
     Operation { Self::Read(account) => "{account}?"; Self::Add(account, amount) => "{account}{amount:+}"; }
     TransactionId { transaction => "{transaction}"; }

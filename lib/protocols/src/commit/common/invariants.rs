@@ -4,6 +4,10 @@
 //! A [`History`] observes each node after each of its steps, with the events of that step, and so
 //! knows every durable vote and decision. [`agreement`] needs no history: it is for state-space
 //! exploration, which checks each state by itself.
+//!
+//! The conditions are AC1 (all nodes decide alike), AC2 (no node reverses its decision), AC3 (a
+//! commit needs the consent of all participants), AC4 (with that consent and without failures, the
+//! decision is commit) and AC5 (all nodes decide in the end).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -16,7 +20,7 @@ use super::{Event, Outcome, TransactionId, Vote};
 
 /// A node of any protocol, as the conditions see it.
 pub trait CommitNode {
-    /// The node.
+    /// The node's id.
     fn id(&self) -> NodeId;
     /// The transactions whose votes it collects, with their participants.
     fn voting(&self) -> impl Iterator<Item = (TransactionId, BTreeSet<NodeId>)>;
@@ -29,8 +33,11 @@ pub trait CommitNode {
 /// The votes and decisions of the past.
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    /// The participants of each transaction, as its coordinator had them during the vote.
     participants: BTreeMap<TransactionId, BTreeSet<NodeId>>,
+    /// The vote of each participant on each transaction.
     votes: BTreeMap<(TransactionId, NodeId), Vote>,
+    /// For each transaction, the nodes that have decided, with their outcomes.
     decisions: BTreeMap<TransactionId, BTreeMap<NodeId, Outcome>>,
 }
 
@@ -50,7 +57,7 @@ impl History {
         events.into_iter().try_for_each(|event| self.note(node.id(), event))
     }
 
-    /// Observes an event or a step for a description.
+    /// Observes an event or a step of the node `id`, in the form that `Describe::observe` gets.
     pub(in crate::commit) fn see<N>(
         &mut self,
         id: NodeId,
@@ -103,6 +110,7 @@ impl History {
         Ok(())
     }
 
+    /// Records a vote, and checks that no Yes is followed by a No.
     fn note_vote(
         &mut self,
         transaction: TransactionId,
@@ -124,6 +132,7 @@ impl History {
         }
     }
 
+    /// Records a decision, and checks AC3, AC2 and AC1.
     fn note_decision(
         &mut self,
         transaction: TransactionId,
@@ -188,6 +197,7 @@ pub fn agreement<'a, N: CommitNode + 'a>(
 }
 
 /// AC2 for clients: no node knows another outcome than a client received, even after crashes.
+/// `told` has the outcomes that clients have received.
 ///
 /// # Errors
 /// The node and the two outcomes, as a sentence.

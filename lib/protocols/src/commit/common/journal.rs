@@ -1,5 +1,9 @@
 //! A node's log, with the messages and events that wait until a record is durable, and the messages
 //! that the node sends to itself.
+//!
+//! All three commit protocols use it. A driver can hold a message to a peer until a write is
+//! durable, but it cannot hold an event or a message that stays within the node. These wait in the
+//! journal's queue, which the node empties with `next_local` at the end of each step.
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -29,7 +33,7 @@ pub struct Journal<T> {
     pub(super) unsynced: BTreeMap<TransactionId, Ticket>,
     /// The local messages and events, oldest first.
     pub(super) local: VecDeque<Waiting<T>>,
-    /// Records since the last checkpoint.
+    /// The number of records in the log, which begins with the last checkpoint if there is one.
     pub records: usize,
 }
 
@@ -40,7 +44,8 @@ impl<T> Default for Journal<T> {
 }
 
 impl<T> Journal<T> {
-    /// Writes a record. If the log has more than `records_max`, a checkpoint replaces it.
+    /// Writes a record. If the log then has more than `records_max`, a checkpoint replaces the
+    /// whole log. So the state that `checkpoint` returns must already include this record.
     pub fn write<M: Machine>(
         &mut self,
         transaction: TransactionId,
@@ -59,7 +64,7 @@ impl<T> Journal<T> {
         self.unsynced.insert(transaction, ticket);
     }
 
-    /// The newest record about a transaction, if it is not durable yet.
+    /// The ticket of the newest record about a transaction, if that is not durable yet.
     pub fn unsynced(&self, transaction: TransactionId) -> Option<Ticket> {
         self.unsynced.get(&transaction).copied()
     }
@@ -97,8 +102,8 @@ impl<T> Journal<T> {
         self.unsynced.retain(|_, ticket| *ticket > durable);
     }
 
-    /// The next local message or event that does not wait for the disk any more. `durable` is the
-    /// ticket of this step, if it has one.
+    /// Removes the next local message or event that does not wait for the disk any more. `durable`
+    /// is the ticket of this step's `Input::Durable`, and `None` in any other step.
     pub fn next_local(&mut self, durable: Option<Ticket>) -> Option<Local<T>> {
         // `None` is less than any ticket, so what waits for no record is always ready.
         let ready = self.local.iter().position(|waiting| waiting.after <= durable)?;

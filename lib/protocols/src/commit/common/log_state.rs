@@ -1,4 +1,7 @@
 //! The state that a node's log adds up to, and that survives a crash.
+//!
+//! All three commit protocols use it, each with records of its own. A participant is *in doubt*
+//! from its Yes vote until it learns the outcome.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +23,7 @@ pub struct LogState<R: Resource> {
     pub coordinated: BTreeMap<TransactionId, Coordinated>,
     /// Participant: transactions that it is in doubt about.
     pub prepared: BTreeMap<TransactionId, Prepared<R::Work>>,
-    /// Participant: outcomes of other transactions.
+    /// Participant: the outcomes of the latest transactions that have ended at this node.
     pub outcomes: BTreeMap<TransactionId, Outcome>,
     /// Participant: the highest transaction number of each coordinator whose outcome was forgotten.
     pub forgotten: BTreeMap<NodeId, u64>,
@@ -29,9 +32,9 @@ pub struct LogState<R: Resource> {
 /// A coordinator's record of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Coordinated {
-    /// The decision; `None` if none was recorded.
+    /// The decision; `None` if the record was written before the decision.
     pub outcome: Option<Outcome>,
-    /// The participants that need the decision.
+    /// The participants that must be told the decision.
     pub told: BTreeSet<NodeId>,
 }
 
@@ -58,7 +61,8 @@ impl<R: Resource> Default for LogState<R> {
 
 impl<R: Resource> LogState<R> {
     /// Ends a transaction at this node: makes its changes if it is committed, and remembers the
-    /// outcomes of `outcomes_max` transactions of its coordinator.
+    /// outcome. Of each coordinator, only the `outcomes_max` outcomes with the highest numbers are
+    /// kept.
     pub(in crate::commit) fn resolve(
         &mut self,
         transaction: TransactionId,
@@ -76,7 +80,8 @@ impl<R: Resource> LogState<R> {
         }
     }
 
-    /// Records that nothing is known any more of a coordinator's transactions up to `number`.
+    /// Records that a coordinator's transactions up to `number` may have been forgotten, so that
+    /// none of them is taken for a new one.
     pub(in crate::commit) fn forget(&mut self, coordinator: NodeId, number: u64) {
         let forgotten = self.forgotten.entry(coordinator).or_default();
         *forgotten = number.max(*forgotten);
@@ -101,8 +106,8 @@ impl<R: Resource> LogState<R> {
     }
 }
 
-/// Removes the entry of a coordinator's oldest transaction if there are more than `most`, and
-/// returns its number.
+/// If `known` has more than `most` transactions of a coordinator, removes the one with the lowest
+/// number, and returns that number.
 pub(in crate::commit) fn drop_oldest<V>(
     known: &mut BTreeMap<TransactionId, V>,
     coordinator: NodeId,

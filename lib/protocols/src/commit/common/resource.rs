@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use synod_machine::Data;
 
-/// The data of a participant. The work of a prepared transaction also stands for its locks, so
-/// recovery need not take them again.
+/// The data of a participant. There is no table of locks: a transaction that is prepared locks
+/// whatever its work touches. So recovery need not take the locks again.
 pub trait Resource: Data + Eq + Default {
     /// A transaction's part at one participant. It must be sufficient to do the changes (redo) and
     /// to find conflicts. Undo is not needed, since nothing changes before the decision.

@@ -8,6 +8,7 @@ use synod_machine::{NodeId, Rename};
 use super::journal::{Journal, Local, Waiting};
 use super::{Command, Coordinated, Event, LogState, Outcome, Prepared, Reply, Resource, TransactionId, Vote};
 
+/// Implements `Rename` for types that contain no node ids.
 macro_rules! names_nobody {
     ($($type:ty),*) => {
         $(impl Rename for $type {

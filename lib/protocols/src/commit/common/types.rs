@@ -33,7 +33,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Its name in diagrams and fault lines.
+    /// Its name in diagrams, and in the lines that describe faults to the simulator.
     pub fn name(self) -> &'static str {
         match self {
             Outcome::Commit => "commit",
@@ -45,8 +45,8 @@ impl Outcome {
 /// A participant's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Vote {
-    /// It can do its part, even after a crash, and will not abort by itself. From now on it is in
-    /// doubt.
+    /// It can do its part, even after a crash, and will not abort by itself. From now on it is *in
+    /// doubt*: it keeps its locks until it learns the outcome.
     Yes,
     /// It has aborted its part.
     No,

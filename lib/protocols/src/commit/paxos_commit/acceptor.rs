@@ -1,4 +1,8 @@
 //! The acceptor: it promises ballots and accepts votes, and never forgets either.
+//!
+//! Each participant's vote is decided by an instance of Paxos. One `Pledge` holds the acceptor's
+//! state in all instances of a transaction. In ballot 0, which is `Ballot::default()`, each
+//! participant proposes its own vote. In a higher ballot a leader proposes the votes of all.
 
 use alloc::collections::BTreeSet;
 
@@ -26,6 +30,7 @@ impl<R: Resource> PaxosCommit<R> {
         ballot: Ballot,
         fx: &mut Fx<R>,
     ) {
+        // If this node knows the outcome, the leader needs no ballot.
         if let Some(outcome) = self.log_state.participant.outcomes.get(&transaction).copied() {
             self.send(from, transaction, Body::Decision(outcome), fx);
             return;
@@ -42,9 +47,9 @@ impl<R: Resource> PaxosCommit<R> {
         self.send(from, transaction, Body::Phase1b { ballot, accepted: pledge.accepted }, fx);
     }
 
-    /// Accepts votes. In ballot 0 they come one by one, and the acceptor waits until it can answer
-    /// for all, or knows that one voted No. So it writes and answers once for all instances. Until
-    /// then no other node knows the accepted votes, so a crash may lose them.
+    /// Phase 2b: accepts votes. In ballot 0 they come one by one, and the acceptor waits until it
+    /// can answer for all, or knows that one voted No. So it writes and answers once for all
+    /// instances. Until then no other node knows the accepted votes, so a crash may lose them.
     pub(super) fn on_phase2a(
         &mut self,
         transaction: TransactionId,
@@ -53,6 +58,7 @@ impl<R: Resource> PaxosCommit<R> {
         participants: &BTreeSet<NodeId>,
         fx: &mut Fx<R>,
     ) {
+        // Ballot 0 names no proposer, and its answers go to the node that began the transaction.
         let leader = if ballot == Ballot::default() { transaction.coordinator } else { ballot.proposer };
         let Some(mut pledge) = self.pledge(transaction) else { return };
         if ballot < pledge.promised {
@@ -65,6 +71,7 @@ impl<R: Resource> PaxosCommit<R> {
         pledge.promised = ballot;
         pledge.accepted.extend(proposals);
 
+        // All votes under this ballot, including those of earlier messages.
         let accepted = pledge.accepted.iter().filter(|(_, proposal)| proposal.ballot == ballot);
         let votes: Votes = accepted.map(|(node, proposal)| (*node, proposal.value)).collect();
         let all_agree = votes.len() >= participants.len() && votes.values().all(|vote| *vote == Vote::Yes);

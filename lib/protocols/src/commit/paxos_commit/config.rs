@@ -21,10 +21,10 @@ pub struct Config {
     /// A participant in doubt that has received nothing for this long begins a ballot. Each further
     /// ballot comes after a longer wait, of random length.
     pub retry: Duration,
-    /// Transactions that a node leads or is in doubt about at once.
+    /// A node refuses to begin a transaction while it leads, or is in doubt about, this many.
     pub transactions_max: usize,
-    /// Transactions of each coordinator about which a node remembers outcomes and votes for the
-    /// others. About older ones it does not answer.
+    /// The number of each coordinator's transactions whose outcomes and votes a node remembers for
+    /// the others. About older ones it does not answer.
     pub outcomes_max: usize,
     /// Number of records after which a checkpoint replaces the log.
     pub records_max: usize,
@@ -76,7 +76,7 @@ impl Config {
         ])
     }
 
-    /// How many acceptors choose a vote: F + 1.
+    /// How many acceptors must accept a vote for it to be chosen: F + 1.
     pub fn quorum(&self) -> usize {
         majority(self.acceptors.len())
     }

@@ -1,5 +1,5 @@
-//! The costs of one transaction if nothing fails and all vote Yes. There are N participants and 2F
-//! + 1 acceptors, and the leader is on the node of an acceptor.
+//! The costs of one transaction if nothing fails and all vote Yes. There are N participants and
+//! `2F + 1` acceptors, and the leader is on the node of an acceptor.
 //!
 //! Gray and Lamport (figure 4) count a message less where acceptors and participants are on
 //! different nodes, because a participant begins there and needs no request. Here a client asks the
@@ -35,7 +35,8 @@ pub fn delays(faster: bool) -> u64 {
     if faster { 3 } else { 4 }
 }
 
-/// Forced writes: each participant's promise, and the votes at F + 1 acceptors.
+/// The writes that a message must wait for: each participant's promise, and the votes at F + 1
+/// acceptors.
 pub fn forced_writes(participants: u64, failures: u64) -> u64 {
     participants + failures + 1
 }

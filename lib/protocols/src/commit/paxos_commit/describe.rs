@@ -48,6 +48,7 @@ impl Describe for PaxosCommit<Accounts> {
 
     fn summary(&self) -> String {
         let in_doubt = self.in_doubt().map(|(id, work)| format!("in doubt {id}, locks {work:?}"));
+        // Only the node that began a transaction has its client.
         let led = self.rounds.iter().filter(|(_, round)| round.client.is_some());
         let led = led.map(|(id, round)| format!("leads {id} in ballot {}", ballot_text(round.ballot)));
         shared::summary(&self.log_state.participant, in_doubt.chain(led))
@@ -58,6 +59,7 @@ impl Describe for PaxosCommit<Accounts> {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Body<W> {
         Self::Prepare { work, .. } => "prepare {work:?}";
@@ -81,6 +83,7 @@ words! {
     }
 }
 
+/// Shows the default ballot as 0, its name in Paxos Commit. `Display` would show "none".
 fn ballot_text(ballot: Ballot) -> String {
     if ballot == Ballot::default() { "0".into() } else { format!("{ballot}") }
 }

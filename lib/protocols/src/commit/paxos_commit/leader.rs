@@ -1,5 +1,9 @@
 //! The leader: it asks for votes, learns from the acceptors which are chosen, and uses higher
 //! ballots to finish the transactions of another leader.
+//!
+//! Each participant's vote is decided by an instance of Paxos, and a ballot serves all instances of
+//! a transaction. The *first leader* is the node that got the client's command. It begins in ballot
+//! 0, which is `Ballot::default()`, where the participants propose their own votes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +18,7 @@ use super::{
 /// that voted Yes and leads after a timeout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Round {
-    /// The first leader's request.
+    /// The client's request at the first leader; `None` at other nodes, and after a restart.
     pub client: Option<RequestId>,
     /// All participants.
     pub participants: BTreeSet<NodeId>,
@@ -24,9 +28,9 @@ pub struct Round {
     pub seen: Ballot,
     /// Phase 1: the acceptors' reports under this ballot.
     pub promises: BTreeMap<NodeId, Accepted>,
-    /// Phase 2: the last vote of each acceptor.
+    /// Phase 2: the last answer of each acceptor, as the ballot and the votes that it accepted.
     pub accepted: BTreeMap<NodeId, (Ballot, Votes)>,
-    /// Ballots that this node has begun.
+    /// The number of ballots that this node has begun.
     pub attempts: u32,
 }
 
@@ -44,7 +48,7 @@ impl Round {
     }
 }
 
-/// The wait doubles with each ballot up to this number.
+/// How often the upper bound of the wait before the next ballot is doubled at most.
 const DOUBLINGS_MAX: u32 = 3;
 
 impl<R: Resource> PaxosCommit<R> {
@@ -77,8 +81,9 @@ impl<R: Resource> PaxosCommit<R> {
         fx.arm(Timeout(transaction), self.config.votes_within..=self.config.votes_within);
     }
 
-    /// Waits for the outcome, and a random time longer than before the last ballot, so that one of
-    /// several leaders finishes before the next one begins.
+    /// Sets the timer after which this node begins its next ballot. The wait is random, and its
+    /// upper bound doubles with each ballot, so that one of several leaders finishes before the
+    /// next one begins.
     pub(super) fn wait(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let attempts = self.rounds.get(&transaction).map_or(0, |round| round.attempts);
         let retry = self.config.retry;
@@ -88,6 +93,7 @@ impl<R: Resource> PaxosCommit<R> {
     /// Phase 1a: begins a ballot for all instances. Its number is durable before it is sent.
     pub(super) fn begin_ballot(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(round) = self.rounds.get_mut(&transaction) else { return };
+        // The ballot is recorded as this node's own promise, even if it is not an acceptor.
         let mut pledge = self.log_state.pledges.get(&transaction).cloned().unwrap_or_default();
         let ballot = pledge.promised.max(round.seen).next(self.me);
         round.ballot = ballot;
@@ -122,6 +128,7 @@ impl<R: Resource> PaxosCommit<R> {
         let Some(round) = self.rounds.get_mut(&transaction).filter(|round| round.ballot == ballot) else {
             return;
         };
+        // A ballot proposes only once, when the promise arrives that completes the quorum.
         let is_known = round.promises.insert(from, accepted).is_some();
         if is_known || round.promises.len() != self.config.quorum() {
             return;
@@ -159,7 +166,8 @@ impl<R: Resource> PaxosCommit<R> {
         let Some(outcome) = round.outcome(ballot, self.config.quorum()) else { return };
         let participants = round.participants.clone();
 
-        // With Faster Paxos Commit the participants receive it from the acceptors.
+        // The leader of the deciding ballot tells the participants. In ballot 0 that is the first
+        // leader, except with Faster Paxos Commit, where they get the votes from the acceptors.
         let announces = if ballot == Ballot::default() {
             round.client.is_some() && !self.config.faster
         } else {
@@ -173,6 +181,7 @@ impl<R: Resource> PaxosCommit<R> {
         }
     }
 
+    /// Notes a higher ballot, which this node's next one must exceed. That begins at the timeout.
     pub(super) fn on_rejected(&mut self, transaction: TransactionId, promised: Ballot) {
         if let Some(round) = self.rounds.get_mut(&transaction) {
             round.seen = round.seen.max(promised);

@@ -103,7 +103,8 @@ pub struct PaxosCommit<R: Resource> {
     me: NodeId,
     config: Arc<Config>,
     log_state: LogState<R>,
-    /// The transactions whose outcome this node waits for, as first leader or as participant.
+    /// The transactions whose outcome this node waits for, as participant or as their first leader,
+    /// which is the node that got the client's command.
     rounds: BTreeMap<TransactionId, Round>,
     journal: Journal<Message<Body<R::Work>>>,
 }
@@ -145,6 +146,7 @@ impl<R: Resource> PaxosCommit<R> {
         prepared.iter().map(|(transaction, prepared)| (*transaction, &prepared.work))
     }
 
+    /// Replays the log, and waits again for the outcomes of the transactions that are in doubt.
     fn start(&mut self, saved: Vec<Record<R>>, fx: &mut Fx<R>) {
         self.journal.records = saved.len();
         for record in saved {
@@ -189,6 +191,7 @@ impl<R: Resource> PaxosCommit<R> {
             Body::Prepare { .. } => transaction.coordinator == from,
             Body::Phase1a(ballot) => ballot.proposer == from && is_acceptor(self.me) && is_credible(ballot),
             Body::Phase2a { ballot, votes, .. } => {
+                // The default is ballot 0, in which a participant proposes only its own vote.
                 let is_first = *ballot == Ballot::default();
                 let may_propose = if is_first { votes.keys().eq([&from]) } else { ballot.proposer == from };
                 may_propose && is_acceptor(self.me) && is_credible(ballot)
@@ -199,7 +202,7 @@ impl<R: Resource> PaxosCommit<R> {
         }
     }
 
-    /// Writes a record, and replaces the log by a checkpoint when it has many.
+    /// Applies a record and writes it. A checkpoint replaces the log when that has many records.
     fn write(&mut self, transaction: TransactionId, record: Record<R>, fx: &mut Fx<R>) {
         record.clone().apply(&mut self.log_state, self.config.outcomes_max);
         let checkpoint = || Record::Checkpoint(Box::new(self.log_state.clone()));
@@ -220,6 +223,7 @@ impl<R: Resource> CommitNode for PaxosCommit<R> {
     }
 
     fn voting(&self) -> impl Iterator<Item = (TransactionId, BTreeSet<NodeId>)> {
+        // Only the first leader has a client.
         let led = self.rounds.iter().filter(|(_, round)| round.client.is_some());
         led.map(|(transaction, round)| (*transaction, round.participants.clone()))
     }
@@ -263,6 +267,7 @@ impl<R: Resource> Machine for PaxosCommit<R> {
             }
             Input::Link { .. } => {}
         }
+        // The events, and the messages to this node itself, that no longer wait for the disk.
         while let Some(local) = self.journal.next_local(durable) {
             match local {
                 Local::Event(event) => fx.emit(event),
@@ -296,6 +301,7 @@ impl<R: Resource> Machine for PaxosCommit<R> {
         );
         view.show("records", self.journal.records);
 
+        // The other acceptors that have not promised this node's current ballot.
         let silent = |round: &Round| {
             let has_answered = |node: &NodeId| round.promises.contains_key(node) || *node == self.me;
             self.config.acceptors.iter().copied().filter(|node| !has_answered(node)).collect::<Vec<_>>()

@@ -1,4 +1,7 @@
 //! The participant, or resource manager: it votes, and waits for the outcome.
+//!
+//! Its vote is decided by an instance of Paxos. It proposes the vote to the acceptors, and if no
+//! outcome arrives in time, it becomes a leader itself (`leader.rs`).
 
 use alloc::collections::BTreeSet;
 
@@ -30,6 +33,7 @@ impl<R: Resource> PaxosCommit<R> {
             let peers = participants.clone();
             self.write(transaction, Record::Prepared { transaction, work, participants: peers }, fx);
             self.journal.emit(Event::Voted(transaction, Vote::Yes));
+            // The coordinator already has a `Round` and a timer, from the client's command.
             if transaction.coordinator != self.me {
                 let round = Round { participants: participants.clone(), ..Round::default() };
                 self.rounds.insert(transaction, round);
@@ -38,8 +42,8 @@ impl<R: Resource> PaxosCommit<R> {
             Vote::Yes
         } else {
             if transaction.coordinator != self.me {
-                // It has aborted, whatever the others do. The leader itself waits for the
-                // acceptors.
+                // After a No the transaction cannot commit, so this participant aborts at once. The
+                // coordinator instead goes on as leader, and waits for the acceptors.
                 self.finish(transaction, Outcome::Abort, fx);
             }
             self.journal.emit(Event::Voted(transaction, Vote::No));
@@ -55,6 +59,7 @@ impl<R: Resource> PaxosCommit<R> {
         }
     }
 
+    /// Ends a transaction whose outcome another node has sent.
     pub(super) fn on_decision(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         let state = &self.log_state.participant;
         // An abort that arrives before the request to prepare is recorded, so that this participant

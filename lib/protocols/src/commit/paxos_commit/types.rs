@@ -123,7 +123,8 @@ impl<R: Resource> Default for LogState<R> {
 }
 
 impl<R: Resource> Record<R> {
-    /// Applies the record to the state that a log adds up to.
+    /// Applies the record to the state that a log adds up to. `outcomes_max` bounds both the
+    /// outcomes and the pledges that are kept for each coordinator.
     pub(super) fn apply(self, state: &mut LogState<R>, outcomes_max: usize) {
         match self {
             Record::Prepared { transaction, work, participants } => {
@@ -132,6 +133,8 @@ impl<R: Resource> Record<R> {
             Record::Pledged { transaction, pledge } => {
                 state.pledges.insert(transaction, pledge);
                 let coordinator = transaction.coordinator;
+                // The acceptor shares the participant's mark of what is forgotten, and does not
+                // answer about a transaction whose pledge it may have dropped.
                 if let Some(number) = drop_oldest(&mut state.pledges, coordinator, outcomes_max) {
                     state.participant.forget(coordinator, number);
                 }
@@ -145,7 +148,7 @@ impl<R: Resource> Record<R> {
 }
 
 impl<W> Body<W> {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub fn name(&self) -> &'static str {
         synod_machine::Kinds::kind(self)
     }

@@ -1,4 +1,6 @@
 //! The protocol while no node fails: vote, pre-commit, commit.
+//!
+//! The timeouts that are set here fire in `termination.rs`, which handles failures.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +47,7 @@ impl<R: Resource> ThreePhase<R> {
         fx: &mut Fx<R>,
     ) {
         if !self.log_state.is_new(transaction) {
-            // An abort came first, or the request is a copy.
+            // The request is repeated, or an abort has overtaken it.
             let is_prepared = self.log_state.prepared.contains_key(&transaction);
             let vote = if is_prepared { Vote::Yes } else { Vote::No };
             self.send(transaction.coordinator, transaction, Body::Vote(vote), fx);
@@ -56,17 +58,20 @@ impl<R: Resource> ThreePhase<R> {
         if vote == Vote::Yes {
             participants.insert(self.me);
             self.write(transaction, Record::Prepared { transaction, work, participants }, fx);
+            // A transaction has one timer at a node, and the coordinator's waits for the votes.
             if transaction.coordinator != self.me {
                 self.wait(transaction, self.config.patience, fx);
             }
         } else if transaction.coordinator != self.me {
-            // It decides alone. If it is the coordinator, its vote ends the transaction.
+            // A participant that votes No aborts at once. The coordinator instead aborts when its
+            // own vote arrives, because it must tell the others.
             self.finish(transaction, Outcome::Abort, fx);
         }
         self.journal.emit(Event::Voted(transaction, vote));
         self.send(transaction.coordinator, transaction, Body::Vote(vote), fx);
     }
 
+    /// Counts a vote at the coordinator. One No aborts, and the last Yes begins the second phase.
     pub(super) fn on_vote(&mut self, from: NodeId, transaction: TransactionId, vote: Vote, fx: &mut Fx<R>) {
         let Some(Phase::Voting { participants, willing, .. }) = self.phases.get_mut(&transaction) else {
             return;
@@ -74,7 +79,7 @@ impl<R: Resource> ThreePhase<R> {
         if !participants.contains(&from) {
             fx.note("three_phase.nonsense", 1);
         } else if vote == Vote::No {
-            // It has aborted already.
+            // The sender has aborted already, so it is left out of those that get the decision.
             participants.remove(&from);
             self.decide(transaction, Outcome::Abort, fx);
         } else {
@@ -85,8 +90,9 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
-    /// The coordinator's second phase. Its own PRE-COMMIT arrives when the record is durable, and
-    /// starts the timeout for the answers of the others.
+    /// The coordinator's second phase. PRE-COMMIT waits until its record is durable, and the
+    /// coordinator sends a copy to itself. Only that copy starts the timeout for the answers of the
+    /// others, so that a slow disk does not use the time up.
     fn begin_precommit(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Phase::Voting { client, participants, .. }) = self.phases.remove(&transaction) else {
             return;
@@ -103,8 +109,10 @@ impl<R: Resource> ThreePhase<R> {
         self.phases.insert(transaction, Phase::Precommitting { client: Some(client), silent });
     }
 
+    /// Enters PRECOMMIT. A participant also acknowledges the message.
     pub(super) fn on_precommit(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         match self.phases.get(&transaction) {
+            // The coordinator's own copy: its record is durable.
             Some(Phase::Precommitting { silent, .. }) if from == self.me => {
                 let is_alone = silent.is_empty();
                 self.precommitted.insert(transaction);
@@ -115,6 +123,7 @@ impl<R: Resource> ThreePhase<R> {
             }
             // After a crash it takes no part in the decision, and the sender does not wait for it.
             Some(Phase::Recovering { .. }) => {}
+            // The sender leads, so this participant gives up any election of its own.
             _ if self.log_state.prepared.contains_key(&transaction) => {
                 self.precommitted.insert(transaction);
                 self.send(from, transaction, Body::Ack, fx);
@@ -144,7 +153,7 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
-    /// Ends the transaction at this node.
+    /// Ends the transaction at this node, and answers the client if there is one.
     pub(super) fn finish(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         self.write(transaction, Record::Resolved { transaction, outcome }, fx);
         self.journal.emit(Event::Decided(transaction, outcome));
@@ -155,6 +164,8 @@ impl<R: Resource> ThreePhase<R> {
             self.phases.remove(&transaction)
         {
             let reply = Reply::Decided(outcome);
+            // A commit must be durable first. An abort need not be, because a node without a record
+            // aborts too.
             if outcome == Outcome::Commit
                 && let Some(ticket) = self.journal.unsynced(transaction)
             {
@@ -165,6 +176,7 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
+    /// Ends a transaction whose outcome another node has sent.
     pub(super) fn on_decision(&mut self, transaction: TransactionId, outcome: Outcome, fx: &mut Fx<R>) {
         // An abort that arrives before the request to prepare is recorded, so that this participant
         // does not promise anything afterwards.

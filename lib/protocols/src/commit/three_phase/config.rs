@@ -15,10 +15,10 @@ pub struct Config {
     /// A participant that has received nothing for this long checks whether the coordinator is up.
     /// After a crash it requests the outcome at this interval.
     pub patience: Duration,
-    /// Transactions that a node coordinates at once.
+    /// The most transactions that a node coordinates at once.
     pub transactions_max: usize,
-    /// Outcomes of each coordinator that a node remembers for the others. About older ones it does
-    /// not answer.
+    /// The number of each coordinator's outcomes that a node remembers for the others. About older
+    /// ones it does not answer.
     pub outcomes_max: usize,
     /// Number of records after which a checkpoint replaces the log.
     pub records_max: usize,

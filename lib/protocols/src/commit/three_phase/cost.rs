@@ -16,8 +16,8 @@ pub const ROUNDS: u64 = 5;
 /// Message delays until the participants abort.
 pub const ROUNDS_OF_ABORT: u64 = 3;
 
-/// Forced writes of a commit: each participant's promise, and PRE-COMMIT and commit at the
-/// coordinator.
+/// The writes of a commit that a message must wait for: each participant's promise, and PRE-COMMIT
+/// and commit at the coordinator.
 pub fn forced_writes(participants: u64) -> u64 {
     participants + 2
 }

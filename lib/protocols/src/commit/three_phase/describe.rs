@@ -63,6 +63,7 @@ impl Describe for ThreePhase<Accounts> {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Body<W> {
         Self::Prepare { work, .. } => "prepare {work:?}";

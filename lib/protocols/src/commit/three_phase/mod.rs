@@ -124,7 +124,7 @@ pub enum Phase {
     },
     /// Coordinator or backup in PRECOMMIT: it waits for acknowledgements.
     Precommitting {
-        /// The coordinator's request.
+        /// The request that gets the outcome; `None` at a backup coordinator.
         client: Option<RequestId>,
         /// The participants that have not acknowledged it.
         silent: BTreeSet<NodeId>,
@@ -140,7 +140,7 @@ pub enum Phase {
     },
     /// Any node after a crash: it asks for the outcome.
     Recovering {
-        /// The members that crashed as well.
+        /// The members that are known to be recovering from a crash, including this node.
         recovering: BTreeSet<NodeId>,
     },
 }
@@ -152,7 +152,8 @@ pub struct ThreePhase<R: Resource> {
     config: Arc<Config>,
     log_state: LogState<R>,
     phases: BTreeMap<TransactionId, Phase>,
-    /// The transactions that this node knows all to have voted Yes for.
+    /// The open transactions for which this node is in PRECOMMIT: it knows that all voted Yes. A
+    /// crash loses this set.
     precommitted: BTreeSet<TransactionId>,
     journal: Journal<Message<Body<R::Work>>>,
 }
@@ -201,6 +202,7 @@ impl<R: Resource> ThreePhase<R> {
         })
     }
 
+    /// Whether this node takes part in the transaction, and has not ended it yet.
     fn is_open(&self, transaction: TransactionId) -> bool {
         self.phases.contains_key(&transaction)
             || self.log_state.prepared.contains_key(&transaction)
@@ -223,6 +225,7 @@ impl<R: Resource> ThreePhase<R> {
         core::iter::once(transaction.coordinator).chain(others).collect()
     }
 
+    /// Replays the log, and aborts or recovers each transaction that was open.
     fn start(&mut self, saved: Vec<Record<R>>, fx: &mut Fx<R>) {
         self.journal.records = saved.len();
         for record in saved {
@@ -232,7 +235,8 @@ impl<R: Resource> ThreePhase<R> {
         let open: BTreeSet<TransactionId> = coordinated.keys().chain(prepared.keys()).copied().collect();
         for transaction in open {
             if transaction.coordinator == self.me && !self.log_state.coordinated.contains_key(&transaction) {
-                // It had not sent PRE-COMMIT, so a commit is impossible.
+                // This node is the coordinator and has no `Precommitted` record. So it had not sent
+                // PRE-COMMIT, and a commit is impossible.
                 self.decide(transaction, Outcome::Abort, fx);
             } else {
                 self.recover(transaction, fx);
@@ -260,11 +264,12 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
+    /// Sets the transaction's only timer, which replaces the one before.
     fn wait(&mut self, transaction: TransactionId, time: Duration, fx: &mut Fx<R>) {
         fx.arm(Timeout(transaction), time..=time);
     }
 
-    /// Writes a record, and replaces the log by a checkpoint when it has many.
+    /// Applies a record and writes it. A checkpoint replaces the log when that has many records.
     fn write(&mut self, transaction: TransactionId, record: Record<R>, fx: &mut Fx<R>) {
         record.clone().apply(&mut self.log_state, self.config.outcomes_max);
         let checkpoint = || Record::Checkpoint(Box::new(self.log_state.clone()));
@@ -337,6 +342,7 @@ impl<R: Resource> Machine for ThreePhase<R> {
             }
             Input::Link { .. } => {}
         }
+        // The events, and the messages to this node itself, that no longer wait for the disk.
         while let Some(local) = self.journal.next_local(durable) {
             match local {
                 Local::Event(event) => fx.emit(event),
@@ -363,7 +369,8 @@ impl<R: Resource> Machine for ThreePhase<R> {
         view.pairs("outcomes", self.log_state.outcomes.iter().map(|(id, outcome)| (id, outcome.name())));
         view.show("records", self.journal.records);
 
-        // In every other state a timeout lets the node go on by itself.
+        // Only a recovering node is blocked by others. In every other state a timeout lets it go on
+        // by itself.
         let recovering = self.in_doubt().filter(|(_, state, _)| *state == State::Recovering);
         view.waits_for(recovering.flat_map(|(id, ..)| self.members(id)).filter(|node| *node != self.me));
     }

@@ -1,5 +1,10 @@
 //! The protocol after a failure: the participants elect a backup coordinator, which ends the
 //! transaction, and restarted nodes request the outcome.
+//!
+//! The *members* of a transaction are its coordinator and then its participants by id, and the
+//! first of them that is up leads. A member that does not answer within `answers_within` counts as
+//! down. A member that has restarted is *recovering*, and takes no part in the decision unless all
+//! members are recovering.
 
 use alloc::collections::BTreeSet;
 
@@ -8,7 +13,7 @@ use synod_machine::NodeId;
 use super::{Body, Event, Fx, Outcome, Phase, Resource, State, ThreePhase, TransactionId};
 
 impl<R: Resource> ThreePhase<R> {
-    /// This node has waited long enough for the next message.
+    /// Goes on without the messages that this node has waited for in vain.
     pub(super) fn on_timeout(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         match self.phases.get(&transaction) {
             Some(Phase::Voting { .. }) => {
@@ -17,7 +22,9 @@ impl<R: Resource> ThreePhase<R> {
             }
             // The participants that did not acknowledge are down.
             Some(Phase::Precommitting { .. }) => self.decide(transaction, Outcome::Commit, fx),
+            // No member before this one can lead.
             Some(Phase::Electing) => self.collect_states(transaction, fx),
+            // The members that did not report their states are down.
             Some(Phase::Collecting { .. }) => self.terminate(transaction, fx),
             Some(Phase::Recovering { .. }) => self.ask_for_outcome(transaction, fx),
             None if self.config.flaws.decide_alone => {
@@ -25,11 +32,12 @@ impl<R: Resource> ThreePhase<R> {
                 let outcome = if is_precommitted { Outcome::Commit } else { Outcome::Abort };
                 self.on_decision(transaction, outcome, fx);
             }
+            // A participant that only waits has no phase. Its leader has been silent for too long.
             None => self.elect(transaction, fx),
         }
     }
 
-    /// Waits for the node that ends the transaction.
+    /// Leaves the lead to another node, and waits for its next message.
     pub(super) fn follow(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         self.phases.remove(&transaction);
         self.wait(transaction, self.config.patience, fx);
@@ -50,8 +58,8 @@ impl<R: Resource> ThreePhase<R> {
         self.wait(transaction, self.config.answers_within, fx);
     }
 
-    /// All members before this one are down, and their messages have arrived. This node is the
-    /// backup coordinator, and asks for the states of those after it.
+    /// Makes this node the backup coordinator, and asks for the states of the members after it. All
+    /// members before it are down or recovering, and their messages have arrived.
     fn collect_states(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         fx.note("three_phase.backup", 1);
         let silent: BTreeSet<NodeId> =
@@ -87,6 +95,7 @@ impl<R: Resource> ThreePhase<R> {
         }
     }
 
+    /// Answers with the outcome if this node knows it, and otherwise with its state.
     pub(super) fn on_inquire(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         if self.log_state.is_new(transaction) && !self.is_open(transaction) {
             // It has never voted, or as coordinator it had not sent PRE-COMMIT before it crashed.
@@ -100,6 +109,7 @@ impl<R: Resource> ThreePhase<R> {
 
         let state = match self.phases.get(&transaction) {
             Some(Phase::Recovering { .. }) => State::Recovering,
+            // The transaction is so old that its outcome may have been forgotten.
             _ if !self.is_open(transaction) => return,
             _ if self.precommitted.contains(&transaction) => State::Precommit,
             _ => State::Wait,
@@ -107,6 +117,7 @@ impl<R: Resource> ThreePhase<R> {
         self.send(from, transaction, Body::State(state), fx);
     }
 
+    /// Handles the answer to an `Inquire`, whose meaning depends on the phase that sent it.
     pub(super) fn on_state(
         &mut self,
         from: NodeId,
@@ -125,6 +136,7 @@ impl<R: Resource> ThreePhase<R> {
                     State::Wait => {
                         waiting.insert(from);
                     }
+                    // All have voted Yes, so `terminate` will commit.
                     State::Precommit => {
                         self.precommitted.insert(transaction);
                     }

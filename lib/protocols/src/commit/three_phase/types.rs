@@ -24,7 +24,7 @@ pub enum Body<W> {
     Precommit,
     /// The answer to `Precommit`.
     Ack,
-    /// In the third phase, or as the answer to `Inquire`.
+    /// The outcome, in the third phase or as the answer to `Inquire`.
     Decision(Outcome),
     /// Asks for the receiver's state.
     Inquire,
@@ -80,7 +80,7 @@ pub enum Record<R: Resource> {
 }
 
 impl<W> Body<W> {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub fn name(&self) -> &'static str {
         synod_machine::Kinds::kind(self)
     }

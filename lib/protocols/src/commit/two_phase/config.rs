@@ -16,10 +16,10 @@ pub struct Config {
     /// A message that was not answered for this long is repeated. A participant also waits this
     /// long before it reports that it is in doubt.
     pub retry: Duration,
-    /// Transactions that a node coordinates at once.
+    /// The most transactions that a node coordinates at once.
     pub transactions_max: usize,
-    /// Outcomes of each coordinator that a participant remembers for the others. About older ones
-    /// it does not answer.
+    /// The number of each coordinator's outcomes that a participant remembers for the others. About
+    /// older ones it does not answer.
     pub outcomes_max: usize,
     /// Number of records after which a checkpoint replaces the log.
     pub records_max: usize,
@@ -94,7 +94,8 @@ impl Config {
 }
 
 impl Presumption {
-    /// Whether a coordinator records this decision.
+    /// Whether a coordinator records this decision. With commit presumed, an abort needs no record
+    /// of its own, because a `Collecting` record without a decision means abort.
     pub(super) fn records(self, outcome: super::Outcome) -> bool {
         match self {
             Presumption::Nothing => true,
@@ -102,7 +103,7 @@ impl Presumption {
         }
     }
 
-    /// Whether participants acknowledge this decision, after forcing its record.
+    /// Whether participants acknowledge this decision, once their record of it is durable.
     pub fn acknowledges(self, outcome: super::Outcome) -> bool {
         match self {
             Presumption::Nothing => true,

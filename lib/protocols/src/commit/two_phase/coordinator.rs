@@ -1,5 +1,9 @@
 //! The coordinator: it collects the votes, decides, and repeats the decision until the participants
 //! have acknowledged it.
+//!
+//! About a transaction that it does not know, a coordinator answers with the presumed outcome. So
+//! the `Presumption` determines which decisions it must record and have acknowledged. A message is
+//! *forced* if it waits until the transaction's newest record is durable.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -53,10 +57,10 @@ impl<R: Resource> TwoPhase<R> {
             return;
         }
 
-        // Without this record, a crash before the decision would leave nothing, which means commit.
-        // Read-only participants are never in doubt. If there are no others the record is useless,
-        // and after a crash it would abort a transaction that was reported to the client as
-        // committed.
+        // With commit presumed, a `Collecting` record is written first. Without it, a crash before
+        // the decision would leave no record, which means commit. It leaves out the read-only
+        // participants, which are never in doubt. If there are no others the record is useless, and
+        // after a crash it would abort a transaction that was reported to the client as committed.
         let participants: BTreeSet<NodeId> =
             work.iter().filter(|(_, part)| !R::reads_only(part)).map(|(node, _)| *node).collect();
         let collects = self.config.presumption == Presumption::Commit && !participants.is_empty();
@@ -69,12 +73,15 @@ impl<R: Resource> TwoPhase<R> {
         fx.arm(Timer::Votes(transaction), self.config.votes_within..=self.config.votes_within);
     }
 
+    /// Sends each participant its part, once the `Collecting` record is durable if there is one.
     fn ask_for_votes(
         &mut self,
         transaction: TransactionId,
         work: &BTreeMap<NodeId, R::Work>,
         fx: &mut Fx<R>,
     ) {
+        // The participants that one in doubt may ask. A read-only one keeps no record, so it would
+        // take the transaction for a new one and abort it.
         let askable = |part: &R::Work| !R::reads_only(part) || self.config.flaws.ask_readers;
         let changing: BTreeSet<NodeId> =
             work.iter().filter(|(_, part)| askable(part)).map(|(node, _)| *node).collect();
@@ -84,6 +91,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
+    /// Counts a vote, and decides at the first No or when all have voted.
     pub(super) fn on_vote(&mut self, from: NodeId, transaction: TransactionId, vote: Vote, fx: &mut Fx<R>) {
         let Some(Phase::Voting { work, votes, .. }) = self.coordinating.get_mut(&transaction) else { return };
         if !work.contains_key(&from) {
@@ -98,7 +106,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
-    /// A vote is missing. The coordinator may abort until it has written a decision.
+    /// Aborts because a vote is missing. The coordinator may do so until it has written a decision.
     pub(super) fn on_votes_timer(&mut self, transaction: TransactionId, fx: &mut Fx<R>) {
         if let Some(Phase::Voting { .. }) = self.coordinating.get(&transaction) {
             fx.note("two_phase.vote_missed", 1);
@@ -120,6 +128,7 @@ impl<R: Resource> TwoPhase<R> {
         let told: BTreeSet<NodeId> = work.keys().copied().filter(concerned).collect();
 
         let presumption = self.config.presumption;
+        // Before the decision, the only possible record is `Collecting`.
         let collecting = self.log_state.coordinated.contains_key(&transaction);
         let mut forced = false;
         if told.is_empty() {
@@ -149,6 +158,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
+    /// Counts an acknowledgement. After the last one, the coordinator forgets the transaction.
     pub(super) fn on_ack(&mut self, from: NodeId, transaction: TransactionId, fx: &mut Fx<R>) {
         let Some(Phase::Telling { unacknowledged, .. }) = self.coordinating.get_mut(&transaction) else {
             return;

@@ -1,9 +1,11 @@
 //! The costs of one transaction if nothing fails: messages and forced writes for each presumption.
 //! The coordinator is not one of the participants.
+//!
+//! A write is *forced* if a message or an answer waits until it is durable.
 
 use super::Presumption;
 
-/// The participants.
+/// The numbers of participants in a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
     /// Participants that change something.
@@ -44,8 +46,10 @@ pub const DELAYS_UNTIL_DECIDED: u64 = 2;
 /// The cost if all vote Yes or read-only.
 pub fn commit(presumption: Presumption, load: Load) -> Cost {
     let Load { updating, reading } = load;
+    // If all participants only read, the coordinator writes nothing.
     let decision_records = u64::from(updating > 0);
     let collecting_records = if presumption == Presumption::Commit { decision_records } else { 0 };
+    // A participant forces its prepared record, and also the commit if it acknowledges that.
     let per_participant = match presumption {
         Presumption::Nothing | Presumption::Abort => 2,
         Presumption::Commit => 1,
@@ -62,15 +66,19 @@ pub fn commit(presumption: Presumption, load: Load) -> Cost {
 /// have voted Yes or read-only.
 pub fn abort(presumption: Presumption, load: Load) -> Cost {
     let Load { updating, reading } = load;
+    // The participants that voted Yes. Only they are sent the decision.
     let promised = updating.saturating_sub(1);
     let acknowledged = presumption != Presumption::Abort;
+    // The coordinator forces the collecting record if commit is presumed. If nothing is presumed it
+    // forces the abort, unless no participant needs it.
     let recorded =
         presumption == Presumption::Commit || (presumption == Presumption::Nothing && promised > 0);
     Cost {
         messages: 2 * (updating + reading) + promised,
         acknowledgements: if acknowledged { promised } else { 0 },
         coordinator_forced: u64::from(recorded),
-        // Prepared and abort at those that voted Yes, and abort at the one that voted No.
+        // Those that voted Yes force their prepared record. Unless abort is presumed, they also
+        // force the abort, and so does the one that voted No.
         participants_forced: if acknowledged { 2 * promised + 1 } else { promised },
     }
 }

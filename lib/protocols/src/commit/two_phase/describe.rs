@@ -64,6 +64,7 @@ impl Describe for TwoPhase<Accounts> {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message<W> {
         Self::Prepare { transaction, work, .. } => "prepare {transaction} {work:?}";

@@ -222,6 +222,8 @@ impl<R: Resource> TwoPhase<R> {
         self.journal.unsynced(transaction).is_some()
     }
 
+    /// Replays the log, and resumes the transactions that this node coordinates or is in doubt
+    /// about.
     fn start(&mut self, saved: Vec<Record<R>>, fx: &mut Fx<R>) {
         self.journal.records = saved.len();
         for record in saved {
@@ -254,7 +256,7 @@ impl<R: Resource> TwoPhase<R> {
         }
     }
 
-    /// Writes a record, and replaces the log by a checkpoint when it has many.
+    /// Applies a record and writes it. A checkpoint replaces the log when that has many records.
     fn write(&mut self, transaction: TransactionId, record: Record<R>, fx: &mut Fx<R>) {
         let Config { presumption, outcomes_max, records_max, .. } = *self.config;
         record.clone().apply(&mut self.log_state, presumption, outcomes_max);
@@ -324,6 +326,7 @@ impl<R: Resource> Machine for TwoPhase<R> {
             }
             Input::Link { .. } => {}
         }
+        // The events, and the messages to this node itself, that no longer wait for the disk.
         while let Some(local) = self.journal.next_local(durable) {
             match local {
                 Local::Event(event) => fx.emit(event),
@@ -336,6 +339,7 @@ impl<R: Resource> Machine for TwoPhase<R> {
         for (transaction, prepared) in &self.log_state.prepared {
             view.show(&alloc::format!("in doubt {transaction}, locks"), &prepared.work);
         }
+        // A participant in doubt waits for its coordinator, and a coordinator for missing votes.
         let mut awaited: Vec<NodeId> = self.log_state.prepared.keys().map(|id| id.coordinator).collect();
         for (transaction, phase) in &self.coordinating {
             let name = alloc::format!("coordinates {transaction}");

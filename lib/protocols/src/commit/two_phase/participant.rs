@@ -1,4 +1,7 @@
 //! The participant: it votes, and after a Yes it waits for the decision, in doubt until it comes.
+//!
+//! A message is *forced* if it waits until the transaction's newest record is durable. That is the
+//! meaning of the `bool` that `send` takes.
 
 use alloc::collections::BTreeSet;
 
@@ -66,6 +69,8 @@ impl<R: Resource> TwoPhase<R> {
         fx.disarm(Timer::InDoubt(transaction));
     }
 
+    /// Ends the transaction with the outcome that another node has sent, and acknowledges it if the
+    /// presumption requires that.
     pub(super) fn on_decision(
         &mut self,
         from: NodeId,

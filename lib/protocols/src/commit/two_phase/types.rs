@@ -27,7 +27,7 @@ pub enum Message<W> {
         /// The vote.
         vote: Vote,
     },
-    /// To a participant, in the second phase or as the answer to `Inquire`.
+    /// The outcome, which a participant gets in the second phase or as the answer to `Inquire`.
     Decision {
         /// The transaction.
         transaction: TransactionId,
@@ -108,7 +108,7 @@ pub enum Timer {
 }
 
 impl<W> Message<W> {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub fn name(&self) -> &'static str {
         synod_machine::Kinds::kind(self)
     }
@@ -146,7 +146,8 @@ impl<R: Resource> Record<R> {
             Record::Decided { transaction, outcome, told } if presumption.acknowledges(outcome) => {
                 state.coordinated.insert(transaction, Coordinated { outcome: Some(outcome), told });
             }
-            // From now on the presumed outcome is the right answer.
+            // The coordinator can forget the transaction: either the decision is the presumed
+            // outcome, or no participant will ask any more.
             Record::Decided { transaction, .. } | Record::Ended { transaction } => {
                 state.coordinated.remove(&transaction);
             }
