@@ -1,5 +1,6 @@
-//! The fields of Raft's messages, which serde sees as one string of bytes. The rest of its
-//! description is in its own crate.
+//! Names the fields of Raft's messages, so that the test with extreme messages can replace each of
+//! them (`crate::fields`). That test usually finds fields through serde, but serde sees a message
+//! of Raft as one string of bytes. The rest of Raft's description is in its own crate.
 
 use synod_raft::{Chunk, Configuration, Entry, EntryId, Index, Message, Payload, SnapshotMeta, Term};
 

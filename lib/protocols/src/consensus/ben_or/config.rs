@@ -25,9 +25,9 @@ pub struct Config {
 pub enum Coin {
     /// Each process flips its own.
     Local,
-    /// In one round, all processes see the same (Rabin 1983).
+    /// All processes see the same coin in a round (Rabin 1983).
     Common {
-        /// Determines the coins of all rounds.
+        /// The seed that determines the coins of all rounds.
         seed: u64,
     },
 }

@@ -5,8 +5,8 @@ pub const fn messages_per_round(processes: u64) -> u64 {
     2 * processes * processes.saturating_sub(1)
 }
 
-/// Messages until all have stopped, if they decide in this round: the last round's farewell costs as
-/// much as a round.
+/// Messages until all processes have stopped, if they decide in round number `rounds`. A process
+/// that decides sends its messages of the next round too, so that round is counted as well.
 pub const fn messages(processes: u64, rounds: u64) -> u64 {
     messages_per_round(processes) * (rounds + 1)
 }

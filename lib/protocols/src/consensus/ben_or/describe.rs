@@ -36,6 +36,7 @@ impl Describe for Process {
     }
 
     fn boot(config: &Arc<Config>, node: NodeId) -> Self {
+        // The option `faults` may allow too many crashes, to show what goes wrong.
         Process::new_unchecked(node, config.clone())
     }
 
@@ -60,6 +61,7 @@ impl Describe for Process {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message {
         Self { step: Step::Report, value: Some(value), round } => "report {value}, round {round}";

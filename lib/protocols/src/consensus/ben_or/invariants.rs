@@ -12,8 +12,9 @@ use crate::consensus::binary::{BinaryProcess, Bit, invariants};
 /// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
+    /// The history for agreement and validity, which all protocols for one bit share.
     consensus: invariants::History,
-    /// The value that was proposed first in each round, and by whom.
+    /// For each round, the first process that proposed a value, and that value.
     proposals: BTreeMap<u64, (NodeId, Bit)>,
     /// The decision of the earliest round.
     decided: Option<Decided>,

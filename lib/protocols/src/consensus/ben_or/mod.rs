@@ -120,12 +120,14 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct Process {
     me: NodeId,
     config: Arc<Config>,
+    /// The value of the first client's command. The process does not begin before it has one.
     input: Option<Bit>,
     /// Its value in the current round, once it has begun.
     value: Option<Bit>,
     round: u64,
     step: Step,
-    /// The messages of the current step and of later ones, its own included.
+    /// The messages of the current step and of later ones, its own included: by round and step, the
+    /// value of each sender. `None` is a proposal without a value.
     heard: BTreeMap<(u64, Step), BTreeMap<NodeId, Option<Bit>>>,
     decided: Option<Decision>,
     /// The clients that wait for the decision.
@@ -153,8 +155,8 @@ impl Process {
         Process::new_unchecked(me, config)
     }
 
-    /// As [`Process::new`], but allows too many faults, to show what goes wrong. At least one other
-    /// process must be waited for.
+    /// As [`Process::new`], but allows too many faults, to show what goes wrong. A process must
+    /// still wait for at least one other, or it could go through rounds without end.
     #[doc(hidden)]
     pub fn new_unchecked(me: NodeId, config: Arc<Config>) -> Self {
         Process {
@@ -185,7 +187,7 @@ impl Process {
         self.value
     }
 
-    /// The value that it proposes at present.
+    /// The value that it proposes in this round; `None` if it proposes none, or is not in step 2.
     pub fn proposal(&self) -> Option<Bit> {
         let proposals = self.heard.get(&(self.round, Step::Proposal))?;
         proposals.get(&self.me).copied().flatten()
@@ -229,12 +231,13 @@ impl Process {
         self.go_on(fx);
     }
 
-    /// Step 1 of the current round.
+    /// Begins step 1 of the current round with this value.
     fn report(&mut self, value: Bit, fx: &mut Fx<'_>) {
         self.value = Some(value);
         self.enter(Step::Report, Some(value), fx);
     }
 
+    /// Begins a step: sends this process's message to the others, and counts it here.
     fn enter(&mut self, step: Step, value: Option<Bit>, fx: &mut Fx<'_>) {
         self.step = step;
         self.heard.entry((self.round, step)).or_default().insert(self.me, value);
@@ -274,6 +277,7 @@ impl Process {
     /// Ends step 2: decides, or begins the next round with a proposed value or with a coin.
     fn end_round(&mut self, proposals: &BTreeMap<NodeId, Option<Bit>>, fx: &mut Fx<'_>) {
         let proposed = Bit::BOTH.into_iter().find(|value| count(proposals, *value) > 0);
+        // A decision needs more proposals than this.
         let enough = if self.config.flaws.decide_on_one { 0 } else { self.config.faults };
         if let Some(value) = proposed
             && count(proposals, value) > enough
@@ -305,7 +309,8 @@ impl Process {
             fx.reply(id, Reply::Decided(value));
         }
 
-        // Every process reports this value in the next round, so the others need not wait for it.
+        // Every process reports and proposes this value in the next round. This one stops here, so
+        // it sends both messages in advance, or the others might wait for them for ever.
         for step in [Step::Report, Step::Proposal] {
             self.send_all(Message { round: self.round + 1, step, value: Some(value) }, fx);
         }
@@ -362,6 +367,7 @@ impl Machine for Process {
         view.list("heard", heard.into_iter().flat_map(BTreeMap::keys));
         view.show("waiting", self.waiting.len());
 
+        // `_said` is only for the picture: this process's own message in the current step.
         let own = heard.and_then(|heard| heard.get(&self.me));
         let said = own.map(|value| {
             let step = alloc::format!("round {}/{:?}", self.round, self.step);

@@ -12,7 +12,7 @@ pub fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, T
     }
 }
 
-/// The decision of a process, or the letter of its `phase` once it has begun.
+/// A process's letter in diagrams: its decision if it has one, or else `phase` once it has begun.
 pub fn role_letter(process: &impl BinaryProcess, phase: char) -> char {
     match (process.decision(), process.input()) {
         (Some(Bit::Zero), _) => '0',
@@ -22,6 +22,7 @@ pub fn role_letter(process: &impl BinaryProcess, phase: char) -> char {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show.
 words! {
     Bit { bit => "{bit}"; }
     Command { Self::Propose(value) => "propose {value}"; }

@@ -14,6 +14,7 @@ use super::{BinaryProcess, Bit};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
     proposed: BTreeSet<Bit>,
+    /// The first process that decided, and its value.
     decided: Option<(NodeId, Bit)>,
 }
 

@@ -48,12 +48,13 @@ pub enum Reply {
     Refused,
 }
 
-/// The clients that may wait for a decision at one process.
+/// The most clients that may wait for a decision at one process.
 pub const REQUESTS_MAX: usize = 1_024;
 
-/// A process of any protocol that agrees on one bit, as the conditions see it.
+/// A process of any protocol that agrees on one bit, as the checks of agreement and validity see
+/// it.
 pub trait BinaryProcess {
-    /// The process.
+    /// The process's id.
     fn id(&self) -> NodeId;
     /// The value with which it began, if it has.
     fn input(&self) -> Option<Bit>;

@@ -1,4 +1,8 @@
 //! The graph of received hellos, and its initial clique.
+//!
+//! Each process takes the first few hellos that arrive, and their senders are its *parents*. In its
+//! *second message* it sends its input and its parents to all others. From these messages a process
+//! finds its ancestors, and among them the clique, whose first member's input it decides.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::fmt;
@@ -24,12 +28,13 @@ pub(super) type Said = BTreeMap<NodeId, Second>;
 pub struct Clique {
     /// Its members.
     pub members: BTreeSet<NodeId>,
-    /// The input of the first of them.
+    /// The input of the member with the lowest id.
     pub decision: Bit,
 }
 
 impl Clique {
-    /// The initial clique above `process`, if all its ancestors have sent their second message.
+    /// The initial clique among `process` and its ancestors; `None` until `said` has the second
+    /// messages of all of them.
     pub(super) fn find(process: NodeId, said: &Said) -> Option<Self> {
         let known = ancestors(process, said);
         if !known.iter().chain([&process]).all(|other| said.contains_key(other)) {

@@ -31,6 +31,7 @@ impl Describe for Process {
     }
 
     fn role_letter(&self) -> char {
+        // `awaits` is empty until the process has enough hellos, and has sent its second message.
         describe::role_letter(self, if self.awaits().is_empty() { 'h' } else { 'w' })
     }
 
@@ -47,6 +48,7 @@ impl Describe for Process {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message {
         Self::Hello => "hello";

@@ -9,7 +9,9 @@ use crate::consensus::binary::{BinaryProcess as _, invariants};
 /// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
+    /// The history for agreement and validity, which all protocols for one bit share.
     consensus: invariants::History,
+    /// The initial clique that the first process to decide has found.
     clique: Option<Clique>,
 }
 

@@ -16,13 +16,13 @@ pub enum Message {
     Heard {
         /// Its input.
         input: Bit,
-        /// The others.
+        /// The processes whose hellos it has taken.
         others: BTreeSet<NodeId>,
     },
 }
 
 impl Message {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub const fn name(&self) -> &'static str {
         match self {
             Message::Hello => "hello",

@@ -89,10 +89,11 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct Process {
     me: NodeId,
     processes: BTreeSet<NodeId>,
+    /// The value of the first client's command. The process sends nothing before it has one.
     input: Option<Bit>,
     /// The first L - 1 others whose hello arrived.
     heard: BTreeSet<NodeId>,
-    /// The second messages so far, its own included.
+    /// The second messages (rule 2) that it has so far, by sender, its own included.
     said: Said,
     decision: Option<Bit>,
     /// The clients that wait for the decision.
@@ -136,6 +137,7 @@ impl Process {
         self.processes.iter().copied().filter(is_silent).collect()
     }
 
+    /// The input of a process, if this one knows it.
     fn known_input(&self, node: NodeId) -> Option<Bit> {
         match self.said.get(&node) {
             Some(second) => Some(second.input),
@@ -191,6 +193,7 @@ impl Process {
 
     /// Whether the sender is a member, and names the right number of other members.
     fn is_valid(&self, from: NodeId, message: &Message) -> bool {
+        // A second message must name exactly L - 1 other members.
         let has_heard = match message {
             Message::Hello => true,
             Message::Heard { others, .. } => {
@@ -264,6 +267,8 @@ impl Machine for Process {
         view.list("heard", &self.heard);
         view.pairs("said", self.said.iter().map(|(node, second)| (node, second.input)));
 
+        // `_knows` is only for the picture: the inputs that this process knows, and `?` for each
+        // process that it waits for.
         let awaited = self.awaited_in_this_stage();
         let mut inputs = Vec::new();
         for node in &self.processes {

@@ -1,4 +1,7 @@
 //! The acceptor: promises ballots and accepts values, for all slots, and never forgets either.
+//!
+//! Every change of a node's log goes to the disk through `persist`. `Disk` tracks these writes
+//! until they are durable, so that answers can wait for them.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -11,16 +14,19 @@ use super::{Ballot, Fx, Message, MultiPaxos, Slot, Value, Write};
 /// The writes that are not durable yet, and the promise that is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Disk {
+    /// The writes that are not durable yet, oldest first.
     unsynced: VecDeque<Unsynced>,
+    /// The highest promise that is durable.
     pub promised: Ballot,
 }
 
+/// A write on its way to the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Unsynced {
     ticket: Ticket,
     /// The promise that is durable with this write.
     promised: Ballot,
-    /// The first and the last slot that it is about, if any.
+    /// The first and the last slot whose vote or chosen value it writes, if there are any.
     slots: Option<(Slot, Slot)>,
 }
 
@@ -33,6 +39,7 @@ pub(super) struct OwnMessage {
 }
 
 impl Disk {
+    /// The ticket of the last write; `None` if all writes are durable.
     fn newest(&self) -> Option<Ticket> {
         self.unsynced.back().map(|write| write.ticket)
     }
@@ -44,7 +51,7 @@ impl Disk {
         !self.unsynced.iter().any(is_about)
     }
 
-    /// Writes up to `ticket` are durable.
+    /// Notes that the writes up to `ticket` are durable.
     pub fn confirm(&mut self, ticket: Ticket) {
         while let Some(write) = self.unsynced.pop_front_if(|write| write.ticket <= ticket) {
             self.promised = write.promised;
@@ -53,13 +60,14 @@ impl Disk {
 }
 
 impl MultiPaxos {
-    /// Changes the log, and writes the change.
+    /// Applies a write to the log in memory, and sends it to the disk.
     pub(super) fn persist(&mut self, write: Write, fx: &mut Fx) -> Ticket {
         let before = self.log.chosen();
         self.log.apply(&write);
         let after = self.log.chosen();
         let slots = match &write {
             Write::Votes { first, values, .. } => Some((*first, last_slot(*first, values))),
+            // Chosen values or a snapshot have made the chosen prefix longer.
             _ if after > before => Some((before.next(), after)),
             _ => None,
         };
@@ -82,7 +90,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Delivers this node's messages to itself that no longer wait for the disk.
+    /// Delivers this node's messages to itself that no longer wait for the disk. `durable` is the
+    /// ticket of this step's `Input::Durable`, and `None` in any other step.
     pub(super) fn deliver_own(&mut self, cx: &Context<'_>, durable: Option<Ticket>, fx: &mut Fx) {
         // `None` is less than any ticket, so a message that waits for no write is ready.
         while let Some(own) = self.own.pop_front_if(|own| own.after <= durable) {
@@ -90,7 +99,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Phase 1b: promises unless a higher ballot is promised, or another leader is alive.
+    /// Phase 1b: promises unless a higher ballot is promised, or another leader is alive. The
+    /// candidate knows the chosen values up to `after`.
     pub(super) fn on_prepare(&mut self, cx: &Context<'_>, ballot: Ballot, after: Slot, fx: &mut Fx) {
         let candidate = ballot.proposer;
         if ballot < self.log.promised() {
@@ -101,7 +111,8 @@ impl MultiPaxos {
         if ballot > self.log.promised() {
             if self.trusts_other_leader(cx, candidate) {
                 fx.note("multi_paxos.promise_withheld", 1);
-                // The candidate may have missed its own removal.
+                // The candidate may have missed its own removal, so it is sent the chosen values
+                // that it lacks.
                 self.on_ask(cx, candidate, after, fx);
                 return;
             }
@@ -125,7 +136,8 @@ impl MultiPaxos {
         self.send_when_durable(ballot.proposer, message, fx);
     }
 
-    /// Phase 2b: accepts unless a higher ballot is promised.
+    /// Phase 2b: accepts unless a higher ballot is promised. `chosen` is the last slot of the
+    /// leader's chosen prefix.
     pub(super) fn on_accept(
         &mut self,
         cx: &Context<'_>,
@@ -142,6 +154,8 @@ impl MultiPaxos {
 
         self.hear_leader(cx, ballot, fx);
         self.learn_votes(ballot, chosen, fx);
+        // The votes of a node that lags pile up, because it cannot count them as chosen until it
+        // has the slots before them. They are bounded, since a promise must carry them all.
         let is_lagging = self.log.chosen() < chosen;
         if is_lagging && !self.has_room_for(&values) {
             // The proposal counts as lost. There is room again when this node has caught up.
@@ -160,8 +174,8 @@ impl MultiPaxos {
             && self.log.vote_bytes() + weight(values) <= LAGGING_BYTES_MAX
     }
 
-    /// Writes the votes for values in consecutive slots. A repeated request may contain values that
-    /// were accepted before. Each is written once.
+    /// Writes the votes for values in consecutive slots. It skips the slots that are chosen, and
+    /// those that already have a vote under this ballot because the request is repeated.
     fn write_new_votes(&mut self, ballot: Ballot, first: Slot, values: Vec<Value>, fx: &mut Fx) {
         let chosen = self.log.chosen();
         let votes = self.log.votes();
@@ -179,7 +193,8 @@ impl MultiPaxos {
         }
     }
 
-    /// This need not wait for the disk: a refusal promises nothing.
+    /// Tells a proposer that a higher ballot is promised. This need not wait for the disk: a
+    /// refusal promises nothing.
     pub(super) fn refuse_ballot(&mut self, ballot: Ballot, fx: &mut Fx) {
         let message = Message::Refused { ballot, promised: self.log.promised() };
         fx.send(ballot.proposer, message);

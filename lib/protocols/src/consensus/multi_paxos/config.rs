@@ -18,7 +18,8 @@ pub struct Config {
     /// Lamport's α: how many slots a leader may be ahead of the chosen prefix of the log. A change
     /// of members applies as many slots later.
     pub window: u64,
-    /// The most commands in one slot. Commands wait only while the window is full.
+    /// The most commands in one slot. Commands share a slot only if they had to wait, as they do
+    /// while the window is full.
     pub batch_max: usize,
     /// The most slots in one answer to a node that lags. An answer also ends at 4 MiB.
     pub catch_up_max: usize,

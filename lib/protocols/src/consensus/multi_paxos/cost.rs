@@ -1,7 +1,7 @@
 //! The cost of Multi-Paxos, if no message is lost and no node is down.
 
-/// Messages a command with a stable leader among `n` members: accept and accepted for each other
-/// member.
+/// Messages for each command, with a stable leader among `n` members: accept and accepted for each
+/// other member.
 pub const fn messages_per_command(n: u64) -> u64 {
     2 * n.saturating_sub(1)
 }

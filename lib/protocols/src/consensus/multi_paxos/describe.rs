@@ -69,6 +69,7 @@ impl Describe for MultiPaxos {
         node: NodeId,
         seen: Observed<'_, Self>,
     ) -> Result<(), BrokenInvariant> {
+        // `own` checks the invariants of Paxos, and the last line those of every replicated log.
         match seen {
             Observed::Restart { wiped: true } => history.own.wiped(node),
             Observed::Step(machine) => history.own.observe(machine)?,
@@ -88,6 +89,7 @@ fn slots(first: &Slot, values: &[Value]) -> String {
     format!("{}: {}", range(*first, last_slot(*first, values)), few(values, 3))
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message {
         Self::Prepare { ballot, after } => "prepare {ballot} after {after}";

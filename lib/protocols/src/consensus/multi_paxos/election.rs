@@ -22,11 +22,12 @@ use super::{Ballot, Event, Fx, Memberships, Message, MultiPaxos, Refusal, Slot, 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Proposer {
     pub ballot: Ballot,
-    /// The acceptors that promised. Each has reported its votes after this slot.
+    /// The acceptors that have promised, each with the last slot that it knew to be chosen. A
+    /// promise reports no votes up to that slot, so it counts only for later ones.
     promises: BTreeMap<NodeId, Slot>,
     /// The highest reported vote in each slot that has no proposal of this ballot.
     pub reported: BTreeMap<Slot, Vote>,
-    /// None until phase 1 is complete.
+    /// The leader's state; `None` until phase 1 is complete.
     pub leadership: Option<Leadership>,
 }
 
@@ -47,6 +48,7 @@ impl MultiPaxos {
         fx.arm(Timer::Election, self.config.election_least..=self.config.election_most);
     }
 
+    /// Becomes a candidate, unless this node leads, has heard its leader lately, or is no member.
     pub(super) fn on_election_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if self.leads() {
             return;
@@ -55,7 +57,8 @@ impl MultiPaxos {
         let least = self.config.election_least;
         let most = self.config.election_most;
         if self.leader.is_some() && silent < least {
-            // Proposals do not reset the timer, as heartbeats do.
+            // Heartbeats restart the timer, but proposals only update `heard`. So the timer is set
+            // for the rest of the time.
             fx.arm(Timer::Election, least - silent..=most - silent);
         } else if self.is_member() {
             self.campaign(fx);
@@ -64,7 +67,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Whether this node chooses the next slot, or a later one that is known.
+    /// Whether this node is among the members that choose the next slot, or a later one as far as
+    /// the log shows.
     pub(super) fn is_member(&self) -> bool {
         self.log.members().from(self.log.chosen().next()).contains(&self.me)
     }
@@ -108,6 +112,7 @@ impl MultiPaxos {
             return;
         }
 
+        // The first slot that is not known to be chosen, and has no proposal of this ballot.
         let next = proposer.leadership.as_ref().map_or(known.next(), |leadership| leadership.next);
         proposer.promises.entry(from).or_insert(chosen);
         for (slot, vote) in votes.into_iter().filter(|(slot, _)| *slot >= next) {
@@ -118,10 +123,11 @@ impl MultiPaxos {
         }
 
         if proposer.leadership.is_some() {
-            // New members have promised, or one that was slow.
+            // The promise is from a new member or a slow one, and may allow further proposals.
             self.propose_waiting(cx, fx);
             return;
         }
+        // This promise does not count until the candidate has learned the slots up to `chosen`.
         if chosen > known {
             fx.send(from, Message::Ask { after: known });
         }
@@ -137,6 +143,7 @@ impl MultiPaxos {
             return;
         }
 
+        // Drops the votes in the slots that this node has meanwhile learned to be chosen.
         proposer.reported = proposer.reported.split_off(&next);
         if self.config.flaws.ignore_votes {
             proposer.reported.clear();
@@ -150,7 +157,7 @@ impl MultiPaxos {
         self.propose_waiting(cx, fx);
     }
 
-    /// An acceptor has promised a higher ballot.
+    /// Gives up `ballot`, because an acceptor has promised a higher one, and soon tries again.
     pub(super) fn on_refused(&mut self, ballot: Ballot, promised: Ballot, fx: &mut Fx) {
         self.seen = self.seen.max(promised);
         if self.proposer.as_ref().is_some_and(|proposer| proposer.ballot == ballot) {
@@ -169,6 +176,7 @@ impl MultiPaxos {
         fx.disarm(Timer::Heartbeat);
         self.follow(None, fx);
 
+        // A command that was proposed may still be chosen under the next leader.
         let (proposed, waiting) = leadership.into_requests();
         for id in proposed {
             Self::refuse(id, Refusal::Unknown, fx);
@@ -178,13 +186,14 @@ impl MultiPaxos {
         }
     }
 
-    /// A leader has sent something under a ballot that this node accepts.
+    /// Follows the leader of `ballot`, which has just sent a message that this node accepts.
     pub(super) fn hear_leader(&mut self, cx: &Context<'_>, ballot: Ballot, fx: &mut Fx) {
         self.step_down(fx);
         self.heard = cx.now;
         self.follow(Some(ballot.proposer), fx);
     }
 
+    /// Notes who leads, if anybody, and reports a change.
     pub(super) fn follow(&mut self, leader: Option<NodeId>, fx: &mut Fx) {
         if self.leader != leader {
             self.leader = leader;

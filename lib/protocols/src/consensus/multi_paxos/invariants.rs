@@ -30,25 +30,25 @@ struct Disk {
     promised: Ballot,
     /// The votes and the chosen values after the node's snapshot.
     slots: BTreeMap<Slot, Held>,
-    /// The node has all chosen values up to here, durably.
+    /// The last slot up to which the node knows all values to be chosen, and has them on disk.
     all: Slot,
 }
 
 /// A value on a disk.
 #[derive(Clone, Copy, Debug)]
 struct Held {
-    /// The default ballot for a value that is known to be chosen.
+    /// The ballot of the vote, or the default ballot if the value is known to be chosen.
     ballot: Ballot,
     digest: u64,
 }
 
 impl History {
-    /// A node's disk was wiped, and with it every promise that the node made.
+    /// Notes that a node's disk was wiped, and with it every promise that the node made.
     pub fn wiped(&mut self, node: NodeId) {
         self.nodes.remove(&node);
     }
 
-    /// Observes one node. Enough after each step if it is the node that made the step.
+    /// Observes one node. After a step, it is enough to observe the node that made it.
     ///
     /// # Errors
     /// The first property that does not hold, as a sentence.
@@ -77,12 +77,14 @@ impl History {
         let disk = self.nodes.entry(node.id()).or_default();
         let id = node.id();
         let log = node.log();
-        // A restart may forget that votes are chosen, but not the votes.
+        // A restart may forget that votes are chosen, but not the votes. So `all` can go back. The
+        // slots in the snapshot are no longer tracked.
         disk.all = disk.all.min(log.chosen()).max(log.snapshot().slot);
         while disk.slots.first_key_value().is_some_and(|(slot, _)| *slot <= log.snapshot().slot) {
             disk.slots.pop_first();
         }
 
+        // Compares each vote with the other votes of its ballot, and records it if it is durable.
         for (slot, vote) in log.votes() {
             let value = digest(&vote.value);
             let first = *self.proposed.entry((*slot, vote.ballot)).or_insert(value);
@@ -100,12 +102,14 @@ impl History {
             }
         }
 
+        // Records the chosen values that have become durable.
         while disk.all < log.chosen() && node.is_durable(disk.all.next()) {
             disk.all = disk.all.next();
             let value = log.value(disk.all).map_or(0, digest);
             disk.slots.insert(disk.all, Held { ballot: Ballot::default(), digest: value });
         }
 
+        // Each slot that had a durable value must still have a vote, or be chosen.
         let is_lost = |slot: &&Slot| **slot > log.chosen() && !log.votes().contains_key(slot);
         match disk.slots.keys().rev().take_while(|slot| **slot > disk.all).find(is_lost) {
             Some(slot) => Err(BrokenInvariant::new(

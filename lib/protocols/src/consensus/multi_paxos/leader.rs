@@ -1,8 +1,9 @@
 //! The leader: it needs only phase 2, and works on several slots at once.
 //!
-//! The values that promises reported come first, each in its slot, with no-ops in the gaps (paper,
-//! section 3). Commands follow, one or more a slot. The leader is at most
-//! [`Config::window`](super::Config::window) slots ahead of the chosen prefix.
+//! The values that promises reported come first, each in its slot, with no-ops in the gaps ("Paxos
+//! Made Simple", section 3). Commands follow, one or more in a slot. The leader is at most
+//! [`Config::window`](super::Config::window) slots ahead of the *chosen prefix*, which is the log
+//! up to the first slot that is not known to be chosen.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -22,21 +23,27 @@ use crate::pacer::Pacer;
 pub(super) struct Leadership {
     /// The first slot without a proposal.
     pub next: Slot,
-    /// The last slot that an earlier leader may have used. A read waits until it is chosen.
+    /// The last slot so far in which this leader has proposed a reported value, or filled a gap
+    /// before one; 0 if there is none. An earlier leader may have used it, so a read waits until it
+    /// is chosen.
     pub recovered: Slot,
     /// The proposals that are not chosen. They fill the slots from the chosen prefix to `next`.
     open: BTreeMap<Slot, Proposal>,
     /// The sum of the bytes of the open proposals.
     open_bytes: usize,
+    /// The pacer that spaces out large proposals which are sent again.
     repetitions: Pacer,
     /// The values that wait for a slot.
     waiting: VecDeque<(RequestId, Value)>,
+    /// The rounds of heartbeats, and the reads that wait for them.
     pub rounds: Rounds,
 }
 
+/// The progress of an open slot. Its value is the leader's own vote in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Proposal {
     accepted_by: BTreeSet<NodeId>,
+    /// When it was first sent, or last due to be repeated.
     sent: Mono,
     bytes: usize,
     /// The clients that are answered when it is chosen.
@@ -63,7 +70,8 @@ impl Leadership {
         (proposed, waiting.chain(self.rounds.into_reads()).collect())
     }
 
-    /// The value for the next slot, if there is one, and the requests that it answers.
+    /// The value for the next slot, if there is one, and the requests that it answers. `reported`
+    /// has the highest vote that the promises have reported in each slot without a proposal.
     fn next_value(
         &mut self,
         reported: &mut BTreeMap<Slot, Vote>,
@@ -71,13 +79,13 @@ impl Leadership {
         config: &Config,
     ) -> Option<(Value, Vec<RequestId>)> {
         if let Some(vote) = reported.remove(&self.next) {
-            // The reported value may be chosen.
+            // The reported value may already be chosen, so no other may be proposed.
             self.recovered = self.next;
             return Some((vote.value, Vec::new()));
         }
 
-        // Nothing is chosen here. So no leader was ahead of this slot by the window or more, and
-        // votes that say so are invalid.
+        // No vote was reported in this slot, so nothing is chosen in it. No earlier leader can then
+        // have proposed a whole window ahead of it, and votes that far ahead are invalid.
         let beyond_window = Slot(self.next.0.saturating_add(config.window));
         reported.retain(|slot, _| *slot < beyond_window);
         if !reported.is_empty() {
@@ -86,7 +94,7 @@ impl Leadership {
             return Some((Value::Noop, Vec::new()));
         }
         if self.next < members.newest() {
-            // New members wait for their first slot.
+            // A change of members is chosen, and no-ops fill the slots until it applies.
             return Some((Value::Noop, Vec::new()));
         }
         if self.open_bytes >= OPEN_BYTES_MAX {
@@ -95,7 +103,8 @@ impl Leadership {
         self.next_batch(config.batch_max)
     }
 
-    /// The commands that wait, up to a limit. A change of members has a slot for itself.
+    /// Takes the value for one slot from the queue, with its requests: up to `most` commands, or a
+    /// change of members, which has a slot for itself.
     fn next_batch(&mut self, most: usize) -> Option<(Value, Vec<RequestId>)> {
         let (id, first) = self.waiting.pop_front()?;
         let mut requests = Vec::from([id]);
@@ -124,7 +133,7 @@ impl Leadership {
 }
 
 impl MultiPaxos {
-    /// A client wants a value to be chosen.
+    /// Queues a client's value, and proposes it as soon as there is a slot for it.
     pub(super) fn propose(&mut self, cx: &Context<'_>, id: RequestId, value: Value, fx: &mut Fx) {
         let requests_max = self.config.requests_max;
         let Some(leadership) = self.leadership_mut() else {
@@ -139,11 +148,12 @@ impl MultiPaxos {
         self.propose_waiting(cx, fx);
     }
 
-    /// Phase 2a for all that may be proposed, in as few messages as possible.
+    /// Phase 2a for every value that may be proposed now, in as few messages as possible.
     pub(super) fn propose_waiting(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let chosen = self.log.chosen();
         let members = self.log.members();
         let Some(proposer) = &mut self.proposer else { return };
+        // The leadership is put back below. It is taken out so that `proposer` can be borrowed too.
         let Some(mut leadership) = proposer.leadership.take() else { return };
         let ballot = proposer.ballot;
 
@@ -189,7 +199,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Sends each member again the proposals that it has not accepted for too long.
+    /// Repeats proposals if any has been open for too long. Each member is sent those from the
+    /// first that it has not accepted, as many as fit into a message.
     pub(super) fn propose_again(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let peers = self.peers();
         let retry = self.config.retry;
@@ -240,7 +251,9 @@ impl MultiPaxos {
         self.choose_accepted(cx, fx);
     }
 
-    /// A value is chosen once a majority has accepted it, and reported when all before it are.
+    /// Extends the chosen prefix by the open slots that a majority has accepted, and answers their
+    /// clients. A slot waits until all before it are chosen. Then the leader handles a change of
+    /// members, and goes on with the proposals and reads that have waited.
     fn choose_accepted(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let known = self.log.chosen();
         let members = self.log.members();
@@ -287,6 +300,7 @@ impl MultiPaxos {
     fn dismiss_members(&self, before: Slot, fx: &mut Fx) {
         let chosen = self.log.chosen();
         let members = self.log.members();
+        // Whether the chosen prefix has just reached the slot before the newest set's first one.
         let has_just_changed = before.next() < members.newest() && members.newest() <= chosen.next();
         if !has_just_changed {
             return;
@@ -296,6 +310,7 @@ impl MultiPaxos {
         let current = members.from(chosen.next());
         for node in former.difference(&current) {
             if *node != self.me {
+                // Round 0 is no real round, so the answer confirms no read.
                 fx.send(*node, Message::Heartbeat { ballot, round: 0, chosen });
             }
         }
@@ -306,6 +321,7 @@ impl MultiPaxos {
         let Some(proposer) = &self.proposer else { return };
         let after = self.log.chosen();
         let members = self.log.members();
+        // One slot for each set of members: its first, or the next slot if that is later.
         let slots = members.sets.keys().map(|first| *first.max(&after.next()));
         for slot in slots.filter(|slot| !proposer.may_propose(*slot, members)) {
             for node in members.at(slot).iter().filter(|node| !proposer.has_promise(**node)) {
@@ -314,7 +330,9 @@ impl MultiPaxos {
         }
     }
 
-    /// A leader's heartbeat is due, or it has just begun to lead.
+    /// Sends heartbeats, and repeats the requests that are not answered. With `trust_leader`, a
+    /// leader that has lost its majority steps down instead. This also runs when a node begins to
+    /// lead.
     pub(super) fn on_heartbeat_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         if !self.leads() {
             return;

@@ -14,6 +14,7 @@ use super::weight::{CHECKPOINT_BYTES_MAX, fitting, weight};
 use super::{Ballot, Event, Fx, Message, MultiPaxos, Refusal, Reply, Slot, Snapshot, Value, Write};
 
 impl MultiPaxos {
+    /// Answers a leader's heartbeat, and requests the chosen values that this node lacks.
     pub(super) fn on_heartbeat(
         &mut self,
         cx: &Context<'_>,
@@ -35,7 +36,8 @@ impl MultiPaxos {
         }
     }
 
-    /// The leader of `ballot` reports that all slots up to `chosen` are chosen.
+    /// Learns from the leader of `ballot` that all slots up to `chosen` are chosen. This node's own
+    /// votes supply the values, up to the first slot in which it has no vote under that ballot.
     pub(super) fn learn_votes(&mut self, ballot: Ballot, chosen: Slot, fx: &mut Fx) {
         let mut last = self.log.chosen();
         let has_its_proposal =
@@ -46,14 +48,14 @@ impl MultiPaxos {
         self.choose_votes(last, fx);
     }
 
-    /// This node's votes up to `last` are chosen.
+    /// Marks this node's votes up to `last` as chosen, and reports their values.
     pub(super) fn choose_votes(&mut self, last: Slot, fx: &mut Fx) {
         let first = self.log.chosen().next();
         self.log.choose_votes(last);
         self.report_from(first, fx);
     }
 
-    /// Reports the chosen values from this slot on.
+    /// Reports the chosen values from this slot on to the program that embeds the node.
     pub(super) fn report_from(&self, first: Slot, fx: &mut Fx) {
         let values: Vec<Value> = self.log.values_from(first).cloned().collect();
         if !values.is_empty() {
@@ -61,7 +63,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Sends the chosen values after a slot, or the snapshot if it has replaced them.
+    /// Sends the chosen values after a slot, or the snapshot if it has replaced them. A large
+    /// answer is left out if the same one was sent a moment ago.
     pub(super) fn on_ask(&mut self, cx: &Context<'_>, from: NodeId, after: Slot, fx: &mut Fx) {
         let chosen = self.log.chosen();
         if after >= chosen {
@@ -82,7 +85,9 @@ impl MultiPaxos {
         }
     }
 
-    /// A leader learns from its own proposals only: if other nodes know more, it is deposed.
+    /// Adds chosen values from another node, which knows all values up to `chosen`. A leader
+    /// ignores them and learns only from its own proposals: if other nodes know more, it has been
+    /// deposed.
     pub(super) fn on_chosen(
         &mut self,
         cx: &Context<'_>,
@@ -93,6 +98,7 @@ impl MultiPaxos {
         fx: &mut Fx,
     ) {
         let next = self.log.chosen().next();
+        // The number of values at the start of the message that this node already has.
         let known = usize::try_from(next.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
         if self.leads() || first > next || known >= values.len() {
             return;
@@ -111,6 +117,7 @@ impl MultiPaxos {
         }
     }
 
+    /// Replaces the log by another node's snapshot, if that is ahead and this node does not lead.
     pub(super) fn on_snapshot(&mut self, cx: &Context<'_>, from: NodeId, snapshot: Snapshot, fx: &mut Fx) {
         if self.leads() || snapshot.slot <= self.log.chosen() {
             return;
@@ -118,23 +125,26 @@ impl MultiPaxos {
         fx.note("multi_paxos.snapshot_installed", 1);
         self.checkpoint(self.log.restored(snapshot.clone()), fx);
         fx.emit(Event::Restored(snapshot));
-        // There may be more, and the answer is short if not.
+        // The sender may have chosen values after its snapshot. If it has none, it does not answer.
         fx.send(from, Message::Ask { after: self.log.chosen() });
         self.lead_if_possible(cx, fx);
     }
 
-    /// The state machine hands over a snapshot, and the log before it goes.
+    /// Takes a snapshot from the state machine, and drops the log up to its slot.
     pub(super) fn take_snapshot(&mut self, id: RequestId, slot: Slot, state: Bytes, fx: &mut Fx) {
         if slot > self.log.chosen() {
             Self::refuse(id, Refusal::Invalid, fx);
             return;
         }
         if slot > self.log.snapshot().slot {
+            // The bytes that a checkpoint has left for the values and votes after the snapshot. If
+            // the state alone is too large, waiting would not help.
             let room = CHECKPOINT_BYTES_MAX.checked_sub(state.len());
             let log = self.log.compacted(slot, state);
             if room.is_some_and(|room| log.tail_bytes() > room) {
-                // A crash between the parts of a checkpoint would lose votes. So the disk keeps the
-                // longer log, until a snapshot has less after it.
+                // The checkpoint does not fit into one write, and a crash between two parts of it
+                // would lose votes. So only the log in memory is cut. The disk keeps the longer
+                // one, until a later snapshot has fewer bytes after it.
                 fx.note("multi_paxos.checkpoint_put_off", 1);
                 self.log = log;
             } else {

@@ -38,7 +38,7 @@ pub enum Write {
         /// The values.
         values: Vec<Value>,
     },
-    /// Everything, in place of all earlier writes.
+    /// The whole log, in place of all earlier writes.
     Checkpoint(Box<Log>),
 }
 
@@ -49,13 +49,14 @@ pub struct Log {
     snapshot: Snapshot,
     /// The chosen values of the slots after the snapshot, without a gap.
     values: VecDeque<Value>,
-    /// Only in slots after the last chosen one.
+    /// The node's votes, which are all in slots after the last chosen one.
     votes: BTreeMap<Slot, Vote>,
     members: Memberships,
 }
 
 impl Log {
-    /// An empty log of a group with these first members.
+    /// An empty log of a group with these first members. A change of members applies `window` slots
+    /// after it is chosen.
     pub(super) fn new(window: u64, members: BTreeSet<NodeId>) -> Self {
         let members = Memberships::new(window, members);
         Log {
@@ -67,7 +68,7 @@ impl Log {
         }
     }
 
-    /// The node accepts nothing below this ballot.
+    /// The node's promise: it accepts nothing below this ballot.
     pub fn promised(&self) -> Ballot {
         self.promised
     }
@@ -90,6 +91,7 @@ impl Log {
 
     /// The chosen values from a slot on.
     pub(super) fn values_from(&self, first: Slot) -> impl Iterator<Item = &Value> {
+        // The number of stored values before `first`.
         let before = first.0.saturating_sub(self.snapshot.slot.0).saturating_sub(1);
         let before = usize::try_from(before).unwrap_or(usize::MAX);
         self.values.iter().skip(before)
@@ -138,7 +140,8 @@ impl Log {
         }
     }
 
-    /// The node's votes up to this slot are chosen.
+    /// Turns the node's votes up to this slot into chosen values. It stops at a slot without a
+    /// vote.
     pub(super) fn choose_votes(&mut self, last: Slot) {
         while self.chosen() < last
             && let Some(vote) = self.votes.remove(&self.chosen().next())
@@ -147,6 +150,7 @@ impl Log {
         }
     }
 
+    /// Appends the chosen value of the next slot.
     fn choose(&mut self, value: Value) {
         let slot = self.chosen().next();
         self.votes.remove(&slot);
@@ -165,7 +169,8 @@ impl Log {
         log
     }
 
-    /// The log after it was replaced by a snapshot that includes more.
+    /// The log that results from installing a snapshot which is ahead of it. The promise and the
+    /// votes after the snapshot stay.
     pub(super) fn restored(&self, snapshot: Snapshot) -> Log {
         Log {
             promised: self.promised,

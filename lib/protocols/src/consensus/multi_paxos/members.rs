@@ -1,10 +1,10 @@
-//! The members that choose each slot (paper, section 3).
+//! The members that choose each slot (Lamport, "Paxos Made Simple", section 3).
 //!
-//! The members of the group are part of the replicated state. The set that chooses slot i + α is
-//! the one after slot i, so a leader that knows slot i also knows the members that choose the next
-//! α slots, and can work on all of them. A change that is chosen in slot i therefore applies from
-//! slot i + α on. The sets before and after need no member in common: each slot is decided by one
-//! of them.
+//! The members of the group are part of the replicated state. Slot i + α is chosen by the members
+//! that the state has after slot i, where α is the *window*. So a leader that knows slot i also
+//! knows the members that choose the next α slots, and can work on all of them. A change that is
+//! chosen in slot i therefore applies from slot i + α on. The sets before and after need no member
+//! in common: each slot is decided by one of them.
 //!
 //! An idle group would not get to that slot, so the leader fills those before it with no-ops. The
 //! old members are needed until one of the new ones knows the log up to there.
@@ -39,8 +39,10 @@ impl Memberships {
         self.sets.range(..=slot).next_back().map_or(&NOBODY, |(_, members)| members)
     }
 
-    /// Whether these nodes are a majority of the set that chooses a slot.
+    /// Whether the nodes for which `nodes` returns true are a majority of the set that chooses a
+    /// slot.
     pub fn decide(&self, slot: Slot, nodes: impl Fn(NodeId) -> bool) -> bool {
+        // With an empty second set, Raft's joint majority is a plain one.
         Voters::joint(self.at(slot), &NOBODY).decided_by(nodes)
     }
 
@@ -55,12 +57,13 @@ impl Memberships {
         self.sets.last_key_value().map_or(Slot(0), |(first, _)| *first)
     }
 
-    /// New members were chosen in `slot`.
+    /// Records the new members that were chosen in `slot`.
     pub(super) fn change(&mut self, slot: Slot, members: BTreeSet<NodeId>) {
         self.sets.insert(Slot(slot.0.saturating_add(self.window)), members);
     }
 
-    /// The sets of later slots that the log up to `slot` determines.
+    /// The sets for a snapshot at `slot`: those that choose later slots, without the changes that
+    /// were chosen after it.
     pub(super) fn as_of(&self, slot: Slot) -> Self {
         let mut sets = self.sets.clone();
         sets.retain(|first, _| first.0 <= slot.0.saturating_add(self.window));

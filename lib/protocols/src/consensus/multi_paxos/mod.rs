@@ -153,25 +153,28 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct MultiPaxos {
     me: NodeId,
     config: Config,
+    /// The promise, the votes and the chosen values, including those that are not durable yet.
     log: Log,
     disk: Disk,
+    /// The answers of this node's acceptor to its own proposer, which wait for the disk.
     own: VecDeque<OwnMessage>,
     /// Present while this node is a candidate or leads.
     proposer: Option<Box<Proposer>>,
+    /// The leader that this node knows, which may be itself.
     leader: Option<NodeId>,
     /// The time of that leader's last message.
     heard: Mono,
     /// The highest ballot that this node knows of.
     seen: Ballot,
-    /// The answers to nodes that lag.
+    /// The pacer that spaces out repeated large answers to nodes that lag.
     answers: Pacer,
 }
 
 type Fx<'a> = Effects<'a, MultiPaxos>;
 
 impl MultiPaxos {
-    /// The node `me` of a group with these first members; none for a node that joins later. Its
-    /// writes before a restart come with `Input::Start`.
+    /// The node `me` of a group with these first members. The list is empty for a node that joins
+    /// later. Its writes before a restart come with `Input::Start`.
     ///
     /// # Panics
     /// If `config` is not valid.
@@ -242,7 +245,8 @@ impl MultiPaxos {
         self.proposer.as_mut()?.leadership.as_mut()
     }
 
-    /// The other members that choose the next slot or a later one.
+    /// The other members of the sets that choose the first slot that is not chosen yet, or a later
+    /// one.
     fn peers(&self) -> BTreeSet<NodeId> {
         let mut peers = self.log.members().from(self.log.chosen().next());
         peers.remove(&self.me);
@@ -253,6 +257,7 @@ impl MultiPaxos {
         fx.reply(id, Reply::Refused(refusal));
     }
 
+    /// Replays the writes, and reports the snapshot and the chosen values after it.
     fn start(&mut self, saved: Vec<Write>, fx: &mut Fx) {
         for write in &saved {
             self.log.apply(write);
@@ -303,6 +308,7 @@ impl MultiPaxos {
         match message {
             Message::Prepare { ballot, .. } | Message::Heartbeat { ballot, .. } => from == ballot.proposer,
             Message::Accept { ballot, first, values, chosen } => {
+                // A leader proposes only in the window of slots after those that are chosen.
                 let most = chosen.0.saturating_add(self.config.window);
                 let is_ahead = *first > *chosen && last_slot(*first, values).0 <= most;
                 from == ballot.proposer && is_ahead && !values.is_empty()
@@ -318,8 +324,9 @@ impl MultiPaxos {
         }
     }
 
-    /// Whether the message's numbers are low enough to be valid. If its ballot is not, this node's
-    /// next ballot comes closer to it, in case the others have accepted it.
+    /// Whether the message's slots and ballot are low enough to be valid (`credible_max`). It also
+    /// raises `seen` to the ballot. If the ballot is too high, `seen` rises to the bound instead,
+    /// so that this node's next ballot comes closer to it, in case the others have accepted it.
     fn is_credible(&mut self, message: &Message) -> bool {
         if message.last_slot().0 > credible_max(self.log.chosen().0) {
             return false;
@@ -406,6 +413,7 @@ impl Machine for MultiPaxos {
             }
             Input::Link { .. } => {}
         }
+        // This node's messages to itself, as far as they no longer wait for the disk.
         self.deliver_own(cx, durable, fx);
     }
 

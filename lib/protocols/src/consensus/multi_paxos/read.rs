@@ -12,13 +12,13 @@ use synod_machine::{Context, Mono, NodeId, RequestId};
 
 use super::{Fx, Message, MultiPaxos, Refusal, Reply};
 
-/// The heartbeats of a leader.
+/// A leader's numbered rounds of heartbeats, and the reads that wait for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Rounds {
     /// The newest round; the first is 1.
     round: u64,
     answers: BTreeMap<NodeId, Answer>,
-    /// Oldest first.
+    /// The reads that wait, oldest first.
     reads: VecDeque<Read>,
 }
 
@@ -45,6 +45,7 @@ impl Rounds {
 }
 
 impl MultiPaxos {
+    /// Sends the next round of heartbeats to all peers, if this node leads.
     pub(super) fn start_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let chosen = self.log.chosen();
         let peers = self.peers();
@@ -59,6 +60,7 @@ impl MultiPaxos {
         }
     }
 
+    /// Notes a peer's answer to a heartbeat, unless that round has not begun.
     pub(super) fn on_alive(&mut self, cx: &Context<'_>, from: NodeId, round: u64, fx: &mut Fx) {
         let Some(leadership) = self.leadership_mut() else { return };
         let rounds = &mut leadership.rounds;
@@ -73,7 +75,8 @@ impl MultiPaxos {
     /// Whether a majority has answered within the time after which others become candidates.
     pub(super) fn hears_majority(&self, cx: &Context<'_>) -> bool {
         let Some(rounds) = self.leadership().map(|leadership| &leadership.rounds) else { return false };
-        // A new member has not been sent a heartbeat yet.
+        // A node without an entry counts as heard. It is either the leader itself, or a new member
+        // that has not been sent a heartbeat yet.
         let is_heard = |node| {
             let answer = rounds.answers.get(&node);
             answer.is_none_or(|answer| cx.now.since(answer.at) < self.config.election_least)
@@ -81,6 +84,7 @@ impl MultiPaxos {
         self.log.members().decide(self.log.chosen().next(), is_heard)
     }
 
+    /// Queues a client's read for the next round of heartbeats.
     pub(super) fn read(&mut self, cx: &Context<'_>, id: RequestId, fx: &mut Fx) {
         let requests_max = self.config.requests_max;
         let Some(leadership) = self.leadership_mut() else {
@@ -109,7 +113,9 @@ impl MultiPaxos {
         let members = self.log.members();
         let next = chosen.next();
         let Some(proposer) = &mut self.proposer else { return };
-        // An earlier leader may have used the next slot.
+        // The log is current only if no earlier leader can have had a later slot chosen. So phase 1
+        // must be complete for the next slot and report no vote there, and all slots that this
+        // leader has proposed again must be chosen.
         let is_free = proposer.may_propose(next, members) && !proposer.reported.contains_key(&next);
         let Some(leadership) = &mut proposer.leadership else { return };
         let is_current = is_free && leadership.recovered <= chosen;
@@ -123,6 +129,7 @@ impl MultiPaxos {
             fx.reply(read.id, Reply::ReadAt(chosen));
         }
 
+        // The reads that arrived during the last round need one of their own.
         let needs_new_round = reads.front().is_some_and(|read| read.round > *round);
         if needs_new_round {
             self.start_round(cx, fx);

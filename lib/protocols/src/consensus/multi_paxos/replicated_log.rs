@@ -1,4 +1,5 @@
-//! Multi-Paxos as a replicated log.
+//! Multi-Paxos as a `ReplicatedLog`, the interface that it shares with Raft. The methods translate
+//! between that interface and the commands, replies and events of this machine.
 
 use alloc::collections::BTreeSet;
 
@@ -39,6 +40,8 @@ impl ReplicatedLog for MultiPaxos {
     fn report(event: &Event) -> Option<Report> {
         match event {
             Event::Chosen { first, values } => {
+                // The ballot is 0 because `Answer::Chosen` names none that it could be compared
+                // with.
                 let entry = |(slot, value)| Entry { slot: Slot(slot), ballot: 0, value };
                 let numbered = (first.0..).zip(values.iter().cloned());
                 Some(Report::Chosen(numbered.map(entry).collect()))

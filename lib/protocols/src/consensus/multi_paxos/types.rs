@@ -68,7 +68,8 @@ pub enum Message {
     Heartbeat {
         /// Its ballot.
         ballot: Ballot,
-        /// Counts the heartbeats of this leader.
+        /// The number of this leader's round of heartbeats, from 1. A heartbeat with 0 only
+        /// announces `chosen`, and its answer confirms no read.
         round: u64,
         /// All slots up to this one are chosen.
         chosen: Slot,
@@ -77,7 +78,7 @@ pub enum Message {
     Alive {
         /// The ballot.
         ballot: Ballot,
-        /// The round.
+        /// The round of the heartbeat that it answers.
         round: u64,
     },
     /// Requests the chosen values after this slot.
@@ -114,11 +115,13 @@ pub struct Snapshot {
 pub enum Command {
     /// Have this command chosen.
     Propose(Bytes),
-    /// Have these members choose the slots from [`Config::window`](super::Config::window) later on.
+    /// Replace the members by these. The change applies [`Config::window`](super::Config::window)
+    /// slots after the slot in which it is chosen.
     ChangeMembers(BTreeSet<NodeId>),
     /// Request the slot that a state machine must include to be current.
     Read,
-    /// The state machine after a slot. The log up to there may go.
+    /// Store this state of the state machine after a slot, so that the log up to there can be
+    /// dropped.
     Snapshot {
         /// The slot.
         slot: Slot,
@@ -147,7 +150,7 @@ pub enum Refusal {
     NotLeader(Option<NodeId>),
     /// Too many requests are waiting.
     Overloaded,
-    /// No members, too many of them, or a snapshot of slots that are not chosen.
+    /// A change has no members or too many, or a snapshot includes slots that are not chosen.
     Invalid,
     /// The node lost its leadership. The command may still be chosen.
     Unknown,
@@ -185,7 +188,8 @@ impl Message {
         self.kind()
     }
 
-    /// The highest slot that it names.
+    /// The highest slot that it names, not counting the slots of the values after `first`; 0 if it
+    /// names none.
     pub(super) fn last_slot(&self) -> Slot {
         match self {
             Message::Prepare { after: slot, .. }

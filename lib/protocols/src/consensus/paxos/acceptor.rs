@@ -1,4 +1,7 @@
 //! The acceptor: it promises ballots and accepts proposals, and never forgets either.
+//!
+//! Its state is a `Pledge`: the promised ballot and the last accepted proposal. Sections and the
+//! requirement P1a are those of Lamport's "Paxos Made Simple", *the paper*.
 
 use alloc::collections::VecDeque;
 
@@ -67,8 +70,8 @@ impl<V: Value> Acceptor<V> {
 }
 
 impl<V: Value> Paxos<V> {
-    /// Phase 1b (paper, section 2.2): promises unless a higher ballot is promised. If the same
-    /// ballot is requested again, its proposer repeats itself and gets the same answer.
+    /// Phase 1b (paper, section 2.2): promises unless a higher ballot is promised. A repeated
+    /// request for the promised ballot is answered again, without a write.
     pub(super) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, fx: &mut Fx<V>) {
         if ballot < self.acceptor.pledge.promised {
             self.reject(from, ballot, fx);
@@ -112,6 +115,7 @@ impl<V: Value> Paxos<V> {
         self.send_accepted(proposal, fx);
     }
 
+    /// Sends a vote to its proposer once it is durable, and to the learners if acceptors announce.
     fn send_accepted(&mut self, proposal: Proposal<V>, fx: &mut Fx<V>) {
         let proposer = proposal.ballot.proposer;
         if self.config.announce == Announce::ByAcceptors {
@@ -130,7 +134,8 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// This need not wait for the disk: a rejection promises nothing.
+    /// Tells a proposer that a higher ballot is promised. This need not wait for the disk: a
+    /// rejection promises nothing.
     fn reject(&mut self, to: NodeId, ballot: Ballot, fx: &mut Fx<V>) {
         let message = Message::Rejected { ballot, promised: self.acceptor.pledge.promised };
         if to == self.me {

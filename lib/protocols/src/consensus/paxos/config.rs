@@ -31,7 +31,7 @@ pub struct Config {
     pub backoff_least: Duration,
     /// The highest bound of the wait.
     pub backoff_most: Duration,
-    /// Clients that may wait for the outcome at one node.
+    /// The most clients that may wait for the outcome at one node.
     pub requests_max: usize,
     /// Deliberate bugs, for tests only.
     #[doc(hidden)]
@@ -68,13 +68,14 @@ synod_machine::flaws! {
 }
 
 impl Config {
-    /// Each node plays every role, and majorities decide.
+    /// A group in which each node plays every role, and majorities decide.
     pub fn colocated(nodes: impl IntoIterator<Item = NodeId>) -> Self {
         let nodes: BTreeSet<NodeId> = nodes.into_iter().collect();
         Config::separate(nodes.clone(), nodes.clone(), nodes)
     }
 
-    /// Each role has its own nodes, which may overlap. Majorities of the acceptors decide.
+    /// A group in which each role has its own nodes, which may overlap. Majorities of the acceptors
+    /// decide.
     pub fn separate(
         proposers: impl IntoIterator<Item = NodeId>,
         acceptors: impl IntoIterator<Item = NodeId>,

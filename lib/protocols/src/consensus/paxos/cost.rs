@@ -11,6 +11,7 @@ use super::{Announce, Config};
 pub fn messages(config: &Config) -> u64 {
     let Some(proposer) = config.proposers.first() else { return 0 };
     let acceptors = config.acceptors.iter().filter(|node| *node != proposer).count() as u64;
+    // The learners that must be told, and the number of votes that each gets from other nodes.
     let others = config.learners.iter().filter(|node| *node != proposer);
     let votes_to =
         |learner: &NodeId| config.acceptors.iter().filter(|acceptor| *acceptor != learner).count() as u64;
@@ -32,8 +33,8 @@ pub fn delays_until_learned(config: &Config) -> u64 {
     }
 }
 
-/// Forced writes: a promise and an acceptance at each acceptor, and the ballot at a proposer that
-/// is not an acceptor itself.
+/// The writes that a message must wait for: a promise and an acceptance at each acceptor, and the
+/// ballot at a proposer that is not an acceptor itself.
 pub fn forced_writes(config: &Config) -> u64 {
     let apart = config.proposers.first().is_some_and(|proposer| !config.acceptors.contains(proposer));
     2 * config.acceptors.len() as u64 + u64::from(apart)

@@ -48,6 +48,7 @@ impl<V: Value + FromText + 'static> Describe for Paxos<V> {
     }
 
     fn boot(config: &Arc<Config>, node: NodeId) -> Self {
+        // The options may set quorums that do not intersect, to show what goes wrong.
         Paxos::new_unchecked(node, config.clone())
     }
 
@@ -97,6 +98,7 @@ impl<V: Value + FromText + 'static> Describe for Paxos<V> {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message<V> {
         Self::Prepare { ballot } => "prepare {ballot}";

@@ -34,10 +34,11 @@ pub struct History<V> {
 /// The past of an acceptor.
 #[derive(Clone, Debug)]
 struct AcceptorHistory<V> {
+    /// Its durable state when it was last observed.
     durable: Pledge<V>,
-    /// Its durable votes.
+    /// The ballots of all its votes that have ever been durable.
     votes: BTreeSet<Ballot>,
-    /// Its votes since the last start that are not yet durable.
+    /// The ballots of its votes since the last start that are not durable yet.
     unsynced: BTreeSet<Ballot>,
 }
 
@@ -65,15 +66,15 @@ impl<V: Value> History<V> {
         self.chosen.as_ref()
     }
 
-    /// A node restarts: writes that were not durable may be lost.
+    /// Notes that a node restarts, so that its writes that were not durable may be lost.
     pub fn restarted(&mut self, node: NodeId) {
         if let Some(past) = self.acceptors.get_mut(&node) {
             past.unsynced.clear();
         }
     }
 
-    /// A node's disk was wiped. The loss of its votes is no violation by itself, but its
-    /// consequences are.
+    /// Notes that a node's disk was wiped. The loss of its votes is no violation by itself, but its
+    /// consequences are. So the votes still count.
     pub fn wiped(&mut self, node: NodeId) {
         self.restarted(node);
         if let Some(past) = self.acceptors.get_mut(&node) {
@@ -81,7 +82,7 @@ impl<V: Value> History<V> {
         }
     }
 
-    /// Observes one node. Enough after each step if it is the node that made the step.
+    /// Observes one node. After a step, it is enough to observe the node that made it.
     ///
     /// # Errors
     /// The first property that does not hold, as a sentence.
@@ -138,7 +139,8 @@ impl<V: Value> History<V> {
         past.unsynced.extend(paxos.pledge().accepted.iter().map(|proposal| proposal.ballot));
         let Some(durable) = &paxos.durable_pledge().accepted else { return Ok(Vec::new()) };
 
-        // Writes become durable in order, so with this vote all earlier ones are durable, too.
+        // Writes become durable in order, so with this vote all earlier ones are durable, too. They
+        // move to `fresh`, and only the votes under higher ballots stay in `unsynced`.
         let later = past.unsynced.split_off(&durable.ballot);
         let mut fresh = core::mem::replace(&mut past.unsynced, later);
         past.unsynced.remove(&durable.ballot);
@@ -182,7 +184,8 @@ impl<V: Value> History<V> {
         let Phase::Accepting(Proposal { ballot, value }) = paxos.phase() else { return Ok(()) };
         let config = paxos.config();
 
-        // The last vote below this ballot of each acceptor that has promised it.
+        // For each acceptor that has promised this ballot or a higher one, the ballot of its last
+        // vote below this one; `None` if it has no such vote.
         let has_promised = |acceptor: &&NodeId| {
             self.acceptors.get(acceptor).is_some_and(|past| past.durable.promised >= *ballot)
         };
@@ -197,6 +200,8 @@ impl<V: Value> History<V> {
         let is_quorum_up_to = |limit: Option<Ballot>| {
             highest.iter().filter(|vote| **vote <= limit).count() >= config.prepare_quorum
         };
+        // Any value is allowed if a quorum has no vote at all. Otherwise the value must be that of
+        // a vote which is the highest in some quorum.
         let is_free = is_quorum_up_to(None);
         let allows_value =
             |vote: &Ballot| self.proposals.get(vote) == Some(value) && is_quorum_up_to(Some(*vote));

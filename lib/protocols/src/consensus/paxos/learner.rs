@@ -10,6 +10,7 @@ use super::{Announce, Ballot, Event, Fx, Message, Paxos, Phase, Proposal, Reply,
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Learner<V> {
+    /// The chosen value, once this node knows it.
     pub learned: Option<V>,
     /// The newest acceptance known of each acceptor; dropped when the outcome is known.
     pub(super) votes: BTreeMap<NodeId, Proposal<V>>,
@@ -50,8 +51,8 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Records the outcome and answers the clients. If this node proposed it, also sends it to the
-    /// learners.
+    /// Records the outcome and answers the clients. `is_own` says that this node's own ballot got
+    /// the quorum. Then it also tells the learners, unless the acceptors do that.
     pub(super) fn learn(&mut self, value: V, is_own: bool, fx: &mut Fx<V>) {
         if self.learner.learned.is_some() {
             return;

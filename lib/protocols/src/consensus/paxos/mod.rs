@@ -264,9 +264,9 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Whether the message's ballot is low enough to be valid. If it is not, this node's next
-    /// ballot comes closer to it: if only the others have seen an invalid ballot, this node catches
-    /// up with them after some requests.
+    /// Whether the message's ballot is low enough to be valid (`credible_max`). If it is not, this
+    /// node raises its own next ballot to the bound. So if the others have accepted an invalid
+    /// ballot that this node has missed, it catches up with them after some requests.
     fn is_credible(&mut self, message: &Message<V>) -> bool {
         let named = match message {
             Message::Prepare { ballot } => *ballot,
@@ -296,7 +296,8 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Delivers the answers of this node's own acceptor that no longer wait for the disk.
+    /// Delivers the answers of this node's own acceptor that no longer wait for the disk. `durable`
+    /// is the ticket of this step's `Input::Durable`, and `None` in any other step.
     fn deliver_local(&mut self, durable: Option<Ticket>, fx: &mut Fx<V>) {
         // `None` is less than any ticket, so an answer that waits for no write is ready.
         while let Some(answer) = self.local.pop_front_if(|answer| answer.after <= durable) {
@@ -380,6 +381,7 @@ impl<V: Value> Machine for Paxos<V> {
         view.show("seen", self.proposer.seen);
         view.show("waiting", self.learner.waiting.len());
 
+        // The entries that begin with `_` are only for the laboratory's pictures and sentences.
         let mut ballots = alloc::vec::Vec::new();
         if promised.round > 0 {
             ballots.push((alloc::format!("Ballot {promised}/promised"), "✓".into()));

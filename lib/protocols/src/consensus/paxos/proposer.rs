@@ -16,7 +16,7 @@ pub(super) struct Proposer<V> {
     /// The first value that a client proposed here.
     pub wanted: Option<V>,
     pub phase: Phase<V>,
-    /// Refused ballots in a row.
+    /// The number of its ballots that were refused in a row.
     pub refusals: u32,
 }
 
@@ -31,7 +31,8 @@ pub enum Phase<V> {
     Preparing {
         /// Its ballot.
         ballot: Ballot,
-        /// The write after which the ballot cannot be used again.
+        /// The write after which the ballot cannot be used again. Requests wait until it is
+        /// durable. It is `None` only with a planted bug.
         written: Option<Ticket>,
         /// The acceptors that promised, and the proposal that each had accepted.
         promises: BTreeMap<NodeId, Option<Proposal<V>>>,
@@ -58,7 +59,7 @@ impl<V> Phase<V> {
 }
 
 impl<V: Value> Paxos<V> {
-    /// Proposes a client's value.
+    /// Begins to propose a client's value. If an earlier client has given one, that value stays.
     pub(super) fn propose(&mut self, value: V, fx: &mut Fx<V>) {
         self.proposer.wanted.get_or_insert(value);
         if self.proposer.phase == Phase::Idle {
@@ -142,8 +143,8 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Phase 2a. The proposer may choose the value only if no promise reports one (paper, section
-    /// 2.2, P2c).
+    /// Phase 2a. The proposer may choose the value only if no promise reports one. Otherwise it
+    /// adopts that of the highest ballot ("Paxos Made Simple", section 2.2, P2c).
     fn begin_accept_phase(&mut self, fx: &mut Fx<V>) {
         let Phase::Preparing { ballot, promises, .. } = &self.proposer.phase else { return };
         let reported = promises.values().flatten();
@@ -167,8 +168,9 @@ impl<V: Value> Paxos<V> {
         }
     }
 
-    /// Another proposer is ahead, so this one waits for a random time. The longer the bound, the
-    /// more likely one of them completes its ballot before the other begins.
+    /// Gives up a ballot that was refused because another proposer is ahead, and waits for a random
+    /// time. The bound of that wait grows with each refusal, which makes it more likely that one
+    /// proposer completes its ballot before the other begins.
     pub(super) fn on_rejected(&mut self, ballot: Ballot, promised: Ballot, fx: &mut Fx<V>) {
         self.proposer.seen = self.proposer.seen.max(promised);
         if self.proposer.phase.ballot() != Some(ballot) {

@@ -10,7 +10,8 @@ use super::learner::Learner;
 use super::proposer::Proposer;
 use super::{Ballot, Command, Config, Event, Message, Paxos, Phase, Pledge, Proposal, Reply, Timer, Write};
 
-/// Implements [`Rename`] from patterns, each with its bindings that name nodes.
+/// Implements [`Rename`] from patterns. The brackets after each pattern list its bindings that
+/// contain node ids.
 macro_rules! rename {
     ($($type:ident $(<$value:ident>)? { $($pattern:pat => [$($field:ident),*]),+ $(,)? })+) => {$(
         impl$(<$value>)? Rename for $type$(<$value>)? {

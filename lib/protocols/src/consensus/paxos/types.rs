@@ -14,7 +14,7 @@ impl<T: Data + Eq> Value for T {}
 /// proposals have different numbers"). The default is below all and means no ballot.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// Rises with every attempt.
+    /// A number that rises with every attempt.
     pub round: u64,
     /// The node that uses the ballot.
     pub proposer: NodeId,
@@ -113,7 +113,7 @@ pub enum Refusal {
 /// A report to the program that embeds the node.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Event<V> {
-    /// This node has learned the chosen value. Reported once per run.
+    /// This node has learned the chosen value. It reports this at most once after each start.
     Chosen(V),
 }
 
@@ -154,7 +154,7 @@ pub enum Timer {
 }
 
 impl<V> Message<V> {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub fn name(&self) -> &'static str {
         synod_machine::Kinds::kind(self)
     }

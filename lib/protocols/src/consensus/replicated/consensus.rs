@@ -1,4 +1,7 @@
 //! What differs between Raft and Multi-Paxos, beyond the interface of a replicated log.
+//!
+//! `Replicated` saves and transfers the state itself, so the snapshots that the log keeps and sends
+//! are *empty*: they name a slot, but have no data.
 
 use alloc::collections::BTreeSet;
 
@@ -20,19 +23,24 @@ pub trait Consensus: Hooks {}
 impl Consensus for Raft {}
 impl Consensus for MultiPaxos {}
 
+/// The methods behind `Consensus`. The trait is not exported, so no other crate can implement it.
 pub trait Hooks:
     ReplicatedLog<Message: Serialize + DeserializeOwned + Send, Write: Serialize + DeserializeOwned + Send>
     + Send
     + Sized
     + 'static
 {
-    /// The log before its start. It may keep `retained_bytes` of what a snapshot includes.
+    /// Creates the log, which then gets the `saved` writes with `Input::Start`. When it is
+    /// compacted, it may keep `retained_bytes` of the entries that the snapshot includes, for
+    /// followers that lag.
     fn open(me: NodeId, members: &BTreeSet<NodeId>, saved: &[Self::Write], retained_bytes: usize) -> Self;
 
-    /// The slot that the state must include before the log may receive this message.
+    /// If the message is a snapshot, its slot. The state must include that slot before the log may
+    /// receive the message.
     fn required_slot(message: &Self::Message) -> Option<Slot>;
 
-    /// Does a job for an empty snapshot.
+    /// Does one of the log's jobs at once, as is possible with empty snapshots. Returns `None` if
+    /// the job has no result.
     fn work(&self, job: Self::Job) -> Option<Self::Done>;
 
     /// The message with which a leader tells a waiting follower what is chosen, unless the log
@@ -42,6 +50,8 @@ pub trait Hooks:
 
 impl Hooks for Raft {
     fn open(me: NodeId, members: &BTreeSet<NodeId>, saved: &[raft::Write], retained_bytes: usize) -> Self {
+        // Raft must be given the snapshot after which its log begins. That is the last one that it
+        // wrote, or else one that has only the first members.
         let base = saved.iter().rev().find_map(|write| match write {
             raft::Write::Base(base) | raft::Write::Reset(base) => Some(base.clone()),
             _ => None,
@@ -79,7 +89,8 @@ impl Hooks for Raft {
 
 impl Hooks for MultiPaxos {
     fn open(me: NodeId, members: &BTreeSet<NodeId>, _: &[multi_paxos::Write], _: usize) -> Self {
-        // One batch in a slot bounds the bytes of messages. Sessions repeat the refused batches.
+        // With one batch in a slot, the bytes of a message are bounded. The queue of requests can
+        // be short, because a session repeats a batch that was refused.
         let config = multi_paxos::Config {
             window: WINDOW,
             batch_max: 1,
@@ -101,7 +112,8 @@ impl Hooks for MultiPaxos {
         match job {}
     }
 
-    /// Without it, a follower would learn of its batch only with the next heartbeat.
+    /// A heartbeat outside the numbered rounds. Without it, a follower would learn that its batch
+    /// is chosen only with the next regular one.
     fn announcement(&self) -> Option<multi_paxos::Message> {
         if !self.leads() {
             return None;

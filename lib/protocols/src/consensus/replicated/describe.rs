@@ -40,6 +40,7 @@ impl<L: Consensus, S: StateMachine + Default + 'static> Describe for Replicated<
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message<M> {
         Self::Log(message) => "log {message:?}";

@@ -115,11 +115,12 @@ pub const COMMAND_BYTES_MAX: usize = 256 << 10;
 /// The most bytes of the commands that wait at a node. Each counts 64 bytes more than its length.
 pub const WAITING_BYTES_MAX: usize = 32 << 20;
 
+/// The default for the least growth of the log between two snapshots.
 const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
-/// What a slot takes in memory beside its commands.
+/// The bytes that a slot takes in memory beside its commands.
 const SLOT_BYTES: usize = 64;
-/// Batches are repeated if none of them was applied in a whole interval of this length.
-/// The pause doubles with each repetition.
+/// The interval between the session's ticks. Batches are repeated if none of them was applied in a
+/// whole interval. The pause doubles with each repetition, up to a limit.
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
 
 /// A state and the commands that change it. Both are stored in the format of the crate postcard,
@@ -141,18 +142,22 @@ pub struct Replicated<L: Consensus, S> {
     me: NodeId,
     members: BTreeSet<NodeId>,
     snapshot_after_bytes: usize,
+    /// The machine of Raft or Multi-Paxos, which is stepped as a part of this one.
     log: L,
     replica: Replica<S>,
+    /// The commands that this node has taken since its start, until they are applied.
     session: Session,
     snapshots: Snapshots<L::Message>,
+    /// The log's leader when it was last checked, to notice a change.
     leader: Option<NodeId>,
 }
 
-/// All that follows from the log. It is the content of a snapshot.
+/// The state that results from applying the log. It is the content of a snapshot.
 #[derive(Clone, Debug, Serialize, serde::Deserialize)]
 struct Replica<S> {
+    /// The last slot that was applied.
     applied: Slot,
-    /// The number of batches that were applied for each session.
+    /// The number of batches that were applied for each session, by the session's random id.
     sessions: BTreeMap<u64, u64>,
     state: S,
 }
@@ -209,6 +214,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         self.leader
     }
 
+    /// Restores the last snapshot, begins a new session, and opens the log anew from the saved
+    /// writes. Returns the input that starts the log.
     fn start(&mut self, saved: Vec<Write<L::Write>>, fx: &mut Fx<'_, L, S>) -> Input<L> {
         let mut writes = Vec::new();
         let mut pieces = Vec::new();
@@ -225,6 +232,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         Input::Start { saved: writes }
     }
 
+    /// Handles a message. Returns the input for the log, if one results.
     fn receive(
         &mut self,
         cx: &Context<'_>,
@@ -237,6 +245,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
             return None;
         }
         match message {
+            // The log's snapshots are empty. One that is ahead of the state waits until the state
+            // has been fetched from its sender.
             Message::Log(message) => match L::required_slot(&message) {
                 Some(slot) if slot > self.replica.applied => self.fetch(cx.now, from, message, fx),
                 _ => return Some(Input::Receive { from, message }),
@@ -247,6 +257,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
             Message::Forward(_) => fx.note("replicated.nonsense", 1),
             Message::Fetch { snapshot, offset } => self.serve(from, snapshot, offset, fx),
             Message::Piece(piece) => {
+                // After the last piece, the log's message that has waited is handled again.
                 let message = self.on_piece(cx.now, from, &piece, fx)?;
                 return self.receive(cx, from, Message::Log(message), fx);
             }
@@ -254,7 +265,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         None
     }
 
-    /// Steps the log, and applies what it reports. Adds the inputs that follow.
+    /// Steps the log, and applies what it reports. Further inputs for the log are added to
+    /// `inputs`: the results of its jobs, and the command to compact after a snapshot.
     fn step_log(
         &mut self,
         cx: &Context<'_>,
@@ -269,6 +281,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
                 inputs.push_back(Input::Done(done));
             }
         }
+        // The snapshot's pieces share the disk with the log's writes, and must be kept too.
         if let Some(begins) = nest.begins {
             fx.forget(begins.min(self.snapshots.begins()));
         }
@@ -276,6 +289,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         for report in nest.reports {
             let applied = self.replica.applied;
             match report {
+                // The state was restored or fetched before the log got its empty snapshot.
                 Report::Restored(slot) => {
                     assert!(slot <= applied, "expected a state at slot {slot}, found one at {applied}")
                 }
@@ -296,6 +310,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         }
     }
 
+    /// Applies the chosen value of the next slot, and replies to the commands that this node took.
     fn apply(&mut self, slot: Slot, value: Value, fx: &mut Fx<'_, L, S>) {
         let expected = self.replica.applied.next();
         assert!(slot == expected, "expected the value of slot {expected}, found that of {slot}");
@@ -308,7 +323,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
                 panic!("expected commands of this program in slot {slot}; run the program that wrote them");
             };
 
-            // Only the next batch of its session is applied.
+            // Only the next batch of its session is applied. Any other is a repetition, or has
+            // overtaken an earlier batch and will be sent again.
             let applied = self.replica.sessions.entry(session).or_default();
             if number != *applied {
                 fx.note("replicated.skipped", 1);
@@ -324,6 +340,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
                     fx.reply(id, Ok(output));
                 }
             }
+            // The node that took the commands can reply only when it learns that they are chosen.
             if origin != self.me
                 && let Some(message) = self.log.announcement()
             {
@@ -332,7 +349,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         }
     }
 
-    /// Sends the batches that are due to the leader. Returns them if this node leads.
+    /// Sends the leader the batches that are due, and all open ones if the leader has changed. If
+    /// this node leads, returns them as inputs for its own log instead.
     fn submit(&mut self, fx: &mut Fx<'_, L, S>) -> VecDeque<Input<L>> {
         if self.leader != self.log.leader() {
             self.leader = self.log.leader();
@@ -351,7 +369,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     }
 }
 
-/// The log's reply is not needed, because a batch is repeated until it is applied.
+/// The input that proposes a batch. Its request id means nothing: the log's reply is not needed,
+/// because a batch is repeated until it is applied.
 fn propose<L: Consensus>(batch: Bytes) -> Input<L> {
     Input::Command { id: RequestId(0), command: L::propose(batch) }
 }
@@ -387,6 +406,8 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
             Input::Link { peer, up } => inputs.push_back(Input::Link { peer, up }),
         }
 
+        // A batch that is applied makes room for the next, which a leader gives to its own log. So
+        // this goes on until no input is left.
         loop {
             while let Some(input) = inputs.pop_front() {
                 self.step_log(cx, input, &mut inputs, fx);
@@ -414,7 +435,8 @@ impl<L: Consensus, S: StateMachine> Machine for Replicated<L, S> {
     }
 }
 
-/// Collects the effects of the log that its node handles after the step.
+/// The scope in which the log steps. It wraps the log's messages, timers and writes, drops its
+/// replies, and collects the other effects for `step_log`.
 struct Nest<L: Machine> {
     reports: Vec<Report>,
     jobs: Vec<L::Job>,

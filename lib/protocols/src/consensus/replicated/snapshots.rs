@@ -2,6 +2,10 @@
 //!
 //! A snapshot is written before the log hears of it. Writes become durable in order, so a restart
 //! never finds a log that begins after the saved state.
+//!
+//! The log's own snapshots are empty. When a peer's log sends one that is ahead of this node's
+//! state, the node keeps that message back, fetches the state from the peer, and only then passes
+//! the message to its log.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -13,32 +17,38 @@ use synod_machine::{Mono, NodeId, Ticket};
 use super::{Consensus, Error, Event, Fx, Message, Piece, Replica, Replicated, StateMachine, Write};
 
 const PIECE_BYTES_MAX: usize = 256 << 10;
-/// A piece is requested again after this time, when the log repeats its own snapshot.
+/// The time after which a missing piece may be requested again. There is no timer for this: it
+/// happens when the peer's log repeats its snapshot message.
 const PATIENCE: Duration = Duration::from_millis(500);
 
+/// A node's last snapshot and its transfers. `M` is the type of the log's messages.
 #[derive(Clone, Debug)]
 pub(super) struct Snapshots<M> {
     latest: Option<Snapshot>,
-    /// The write of its first piece; 0 if that was before the start.
+    /// The ticket of the first piece of `latest`; 0 if no snapshot was written since the start. The
+    /// disk must keep this write and all later ones.
     begins: Ticket,
-    /// The bytes that were applied since.
+    /// The bytes of the log that were applied since the last snapshot, or the last attempt at one.
     logged_bytes: usize,
     /// The snapshots that peers are fetching, which newer ones must not interrupt.
     served: BTreeMap<NodeId, Snapshot>,
     fetching: Option<Fetching<M>>,
 }
 
+/// An encoded `Replica`, with a random id.
 #[derive(Clone, Debug)]
 struct Snapshot {
     id: u64,
     bytes: Bytes,
 }
 
+/// The transfer of a peer's snapshot to this node.
 #[derive(Clone, Debug)]
 struct Fetching<M> {
     from: NodeId,
     /// The log's message that waits for the state.
     held: M,
+    /// When the last piece was requested.
     asked: Mono,
     assembly: Assembly,
 }
@@ -72,7 +82,8 @@ impl<M> Snapshots<M> {
         self.logged_bytes += bytes;
     }
 
-    /// Waiting for as many bytes as the state has keeps the cost of each command constant.
+    /// Whether to take a snapshot: the log has grown by more than `least_bytes`, and by more than
+    /// the size of the last snapshot. The latter keeps the cost for each command constant.
     pub fn is_due(&self, least_bytes: usize) -> bool {
         let state_bytes = self.latest.as_ref().map_or(0, |latest| latest.bytes.len());
         self.logged_bytes > least_bytes.max(state_bytes)
@@ -91,7 +102,8 @@ impl Snapshot {
 }
 
 impl Assembly {
-    /// Adds a piece if it is the next one, or the first of another snapshot.
+    /// Adds a piece if it is the next one, or the first of another snapshot. Returns whether it was
+    /// added.
     fn add(&mut self, piece: &Piece) -> bool {
         if piece.offset == 0 && piece.snapshot != self.id {
             *self = Assembly { id: piece.snapshot, bytes: Vec::new() };
@@ -104,6 +116,7 @@ impl Assembly {
         fits
     }
 
+    /// Takes the snapshot out, once all its `total` bytes are there.
     fn finish(&mut self, total: u64) -> Option<Snapshot> {
         if (self.bytes.len() as u64) < total {
             return None;
@@ -165,6 +178,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         true
     }
 
+    /// Writes a snapshot in pieces, makes it the latest, and ends a fetch that is under way.
     fn save(&mut self, snapshot: Snapshot, fx: &mut Fx<'_, L, S>) {
         let snapshots = &mut self.snapshots;
         snapshots.begins = fx.write(Write::Piece(snapshot.piece(0)));
@@ -176,7 +190,8 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
         snapshots.fetching = None;
     }
 
-    /// Keeps a message from the log until this node has the state of its sender.
+    /// Requests the state from the sender of `held`, a snapshot message that the log must not get
+    /// before that state is here. The pieces of an earlier attempt are kept.
     pub(super) fn fetch(&mut self, now: Mono, from: NodeId, held: L::Message, fx: &mut Fx<'_, L, S>) {
         let fetching = &mut self.snapshots.fetching;
         if fetching.as_ref().is_some_and(|fetching| now.since(fetching.asked) < PATIENCE) {
@@ -191,6 +206,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
     /// cannot continue.
     pub(super) fn serve(&mut self, to: NodeId, id: u64, offset: u64, fx: &mut Fx<'_, L, S>) {
         let Snapshots { latest, served, .. } = &mut self.snapshots;
+        // A transfer goes on with the snapshot that it began with, as long as the peer asks for it.
         let continues =
             |snapshot: &Snapshot| snapshot.id == id && (1..snapshot.bytes.len() as u64).contains(&offset);
         let Some(snapshot) = served.remove(&to).filter(continues).or_else(|| latest.clone()) else { return };
@@ -229,6 +245,7 @@ impl<L: Consensus, S: StateMachine> Replicated<L, S> {
             return None;
         };
         let held = self.snapshots.fetching.take()?.held;
+        // This node's own state is at least as new.
         if replica.applied <= self.replica.applied {
             return None;
         }

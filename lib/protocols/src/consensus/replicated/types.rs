@@ -37,26 +37,26 @@ pub enum Event {
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Message<M> {
-    /// A message of the log.
+    /// A message of Raft or Multi-Paxos.
     Log(M),
     /// A batch of commands, for the leader to propose.
     Forward(Bytes),
     /// Asks for a piece of a snapshot.
     Fetch {
-        /// The snapshot of the earlier pieces.
+        /// The id of the snapshot of which the sender has the first pieces.
         snapshot: u64,
-        /// Their length; 0 asks for the first piece of the latest snapshot.
+        /// The total length of those pieces; 0 asks for the first piece of the latest snapshot.
         offset: u64,
     },
     /// The answer to `Fetch`.
     Piece(Piece),
 }
 
-/// A record in the log on disk.
+/// A record on a node's disk.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Write<W> {
-    /// A write of the log.
+    /// A write of Raft or Multi-Paxos.
     Log(W),
     /// A piece of a snapshot.
     Piece(Piece),
@@ -65,9 +65,12 @@ pub enum Write<W> {
 /// A piece of a snapshot.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Piece {
-    /// A random number. The slot would not do, because equal states can have different bytes.
+    /// The snapshot's id, a random number. The slot would not do, because equal states can have
+    /// different bytes.
     pub(super) snapshot: u64,
+    /// The position of `bytes` in the snapshot.
     pub(super) offset: u64,
+    /// The length of the whole snapshot.
     pub(super) total: u64,
     pub(super) bytes: Bytes,
 }
@@ -76,9 +79,9 @@ pub struct Piece {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Timer<T> {
-    /// A timer of the log.
+    /// A timer of Raft or Multi-Paxos.
     Log(T),
-    /// Batches may have been lost.
+    /// The periodic check for batches that may have been lost, and must be sent again.
     Repeat,
 }
 

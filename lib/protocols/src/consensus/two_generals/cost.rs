@@ -15,8 +15,8 @@ pub fn informed(loss: f64, messengers: u32) -> f64 {
     1.0 - pow(loss, f64::from(messengers))
 }
 
-/// The probability that one attacks alone, if each general wants all its messages: all messages
-/// arrive but the last.
+/// The probability that one general attacks alone, if each needs all the messages that are meant
+/// for it. That happens if all messages but the last arrive.
 pub fn lone_attack(loss: f64, messengers: u32, messages: u32) -> f64 {
     let arrives = informed(loss, messengers);
     pow(arrives, f64::from(messages.saturating_sub(1))) * (1.0 - arrives)

@@ -23,7 +23,8 @@ impl Describe for General {
         Protocol::of(3)
     }
 
-    /// `messages` resets the other options, so it comes first.
+    /// `messages` resets the other options except `dawn`, so it must be set first. The needs of the
+    /// generals can only be lowered.
     fn set_option(protocol: &mut Protocol, name: &str, value: &str) -> Result<(), TextError> {
         match name {
             "messages" => *protocol = Protocol { dawn: protocol.dawn, ..Protocol::of(parse(value)?) },
@@ -59,6 +60,7 @@ impl Describe for General {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message {
         Self { number: 0 | 1 } => "attack";

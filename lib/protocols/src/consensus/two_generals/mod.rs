@@ -87,7 +87,8 @@ pub struct Protocol {
 }
 
 impl Protocol {
-    /// A protocol in which each general wants all its messages, with one messenger for each.
+    /// A protocol in which each general attacks only if it has received all the messages that are
+    /// meant for it, with one messenger for each.
     pub const fn of(messages: u32) -> Self {
         Protocol {
             messages,
@@ -119,7 +120,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind in diagrams, and in the lines that describe faults to the simulator.
     pub const fn name(&self) -> &'static str {
         if self.number == 1 { "attack" } else { "received" }
     }
@@ -153,11 +154,11 @@ pub enum Timer {
 pub struct General {
     me: NodeId,
     protocol: Protocol,
-    /// Whether it has decided on the attack itself.
+    /// Whether it has been given the command to attack, which only the first general takes.
     has_decided: bool,
     /// How many different messages it has received.
     received: u32,
-    /// Its action at dawn.
+    /// Its action at dawn; `None` before dawn.
     done: Option<Event>,
 }
 
@@ -172,7 +173,7 @@ impl General {
         self.done
     }
 
-    /// Whether it has decided on the attack itself.
+    /// Whether it has been given the command to attack, which only the first general takes.
     pub fn has_decided(&self) -> bool {
         self.has_decided
     }
@@ -195,12 +196,14 @@ impl General {
         if self.me == FIRST { SECOND } else { FIRST }
     }
 
-    /// The number of the message that it receives next, if all before have arrived.
+    /// The number of the message that it receives next, if all before have arrived. The first
+    /// general receives the even numbers, and the second the odd ones.
     fn awaited(&self) -> u32 {
         let earlier = self.received.saturating_mul(2);
         if self.me == FIRST { earlier.saturating_add(2) } else { earlier.saturating_add(1) }
     }
 
+    /// Sends a message by all its messengers, unless the protocol has ended before this number.
     fn send(&self, number: u32, fx: &mut Effects<'_, Self>) {
         if number <= self.protocol.messages {
             for _ in 0..self.protocol.messengers {
