@@ -1,4 +1,7 @@
 //! Steps a machine on behalf of another one, whose types convert to its own and back.
+//!
+//! A wrapper uses this to offer a mechanism under other types, as the former types in `released`
+//! do. `Outer` is the wrapper that the driver steps, and `Inner` is the machine that does the work.
 
 use synod_machine::{Effects, Input, Machine, Never, NodeId, RequestId, Scope, Ticket};
 
@@ -29,7 +32,7 @@ pub(crate) fn step_as<Inner, Outer>(
     fx.scope(&mut Converted, |fx| step(input, fx));
 }
 
-/// The scope that converts each effect with `From`.
+/// The scope that converts each effect of `Inner` to one of `Outer`, with `From`.
 pub(crate) struct Converted;
 
 impl<Inner, Outer> Scope<Inner, Outer> for Converted

@@ -38,10 +38,10 @@ pub struct TooLong {
 }
 
 impl<const BYTES_MAX: usize> Bounded<BYTES_MAX> {
-    /// The highest length.
+    /// The greatest length, in bytes.
     pub const BYTES_MAX: usize = BYTES_MAX;
 
-    /// Takes these bytes.
+    /// Wraps these bytes.
     ///
     /// # Errors
     /// If there are too many.
@@ -53,7 +53,7 @@ impl<const BYTES_MAX: usize> Bounded<BYTES_MAX> {
         Ok(Bounded(bytes))
     }
 
-    /// The argument of a typed command at this index.
+    /// Parses the argument at this index of a command that a person has typed.
     pub(crate) fn argument(arguments: &Arguments<'_>, index: usize) -> Result<Self, TextError> {
         let invalid = |error| TextError::Invalid(alloc::format!("argument {}: {error}", index + 1));
         Self::new(arguments.at::<String>(index)?).map_err(invalid)
@@ -102,7 +102,8 @@ impl Display for TooLong {
 
 impl core::error::Error for TooLong {}
 
-/// A line of text as it is, and any other bytes in quotes, with escapes.
+/// Shows bytes without shortening them: a line of text as it is, and anything else in quotes, with
+/// escapes.
 pub(crate) fn in_full(bytes: &[u8]) -> impl Display {
     fmt::from_fn(move |f| match str::from_utf8(bytes) {
         Ok(text) if !text.is_empty() && !text.contains(char::is_control) => f.write_str(text),

@@ -1,4 +1,5 @@
-//! The description of a machine with a clock.
+//! The description of a [`Stamped`] machine. It boots the wrapped machine by that one's own
+//! description, and gives it a new clock.
 
 use alloc::vec::Vec;
 
@@ -12,6 +13,7 @@ pub trait FirstClock: LogicalClock + 'static {
     fn first(me: NodeId, processes: &[NodeId]) -> Self;
 }
 
+/// Implements `FirstClock` for each type, with the closure as the body of `first`.
 macro_rules! first_clocks {
     ($($clock:ty: |$me:pat_param, $processes:pat_param| $first:expr;)+) => {$(
         impl FirstClock for $clock {
@@ -58,6 +60,7 @@ impl<S, T: Kinds> Kinds for StampedMessage<S, T> {
     }
 }
 
+// The `Debug` text of a message.
 words! {
     StampedMessage<S, T> { Self { stamp, message } => "{message:?} {stamp:?}"; }
 }

@@ -67,9 +67,9 @@ pub const SOURCE: &str = include_str!("differential.rs");
 pub struct DifferentialClock {
     me: NodeId,
     vector: VersionVector,
-    /// `LS`: its own clock when it last sent to each process.
+    /// `LS`: for each process, this one's own counter when it last sent to it.
     last_sent: BTreeMap<NodeId, u64>,
-    /// `LU`: its own clock when each component last changed.
+    /// `LU`: for each component, this process's own counter when the component last changed.
     last_update: BTreeMap<NodeId, u64>,
 }
 
@@ -86,13 +86,14 @@ impl DifferentialClock {
         &self.vector
     }
 
-    /// A local event.
+    /// Records a local event.
     pub fn tick(&mut self) {
         let own = self.vector.advance(self.me).counter;
         self.last_update.insert(self.me, own);
     }
 
-    /// The send of a message. Returns the components that the receiver lacks.
+    /// Records the send of a message. Returns the components that have changed since the last
+    /// message to this receiver.
     pub fn send_to(&mut self, to: NodeId) -> VersionVector {
         self.tick();
         let last_sent = self.last_sent.insert(to, self.vector.get(&self.me)).unwrap_or(0);
@@ -100,10 +101,12 @@ impl DifferentialClock {
         self.vector.iter().filter(|(node, _)| changed(node)).map(|(node, clock)| (*node, clock)).collect()
     }
 
-    /// The receive of a message that carried `changed`.
+    /// Records the receive of a message that carried the components `changed`.
     pub fn receive(&mut self, changed: &VersionVector) {
         self.tick();
         let own = self.vector.get(&self.me);
+        // The components that rise. Impossibly high counters are ignored, and so is this process's
+        // own, of which no other can know more.
         let news: VersionVector = changed
             .credible_to(&self.vector)
             .filter(|(node, clock)| **node != self.me && *clock > self.vector.get(node))
@@ -115,7 +118,7 @@ impl DifferentialClock {
         }
     }
 
-    /// The channel to `peer` was broken: the next message carries everything.
+    /// Notes that the channel to `peer` was broken, so that the next message carries everything.
     pub fn forget_peer(&mut self, peer: NodeId) {
         self.last_sent.remove(&peer);
     }

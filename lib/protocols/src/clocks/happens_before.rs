@@ -83,17 +83,22 @@ impl fmt::Display for EventId {
     }
 }
 
+/// An event with its direct causes.
 #[derive(Clone, Copy, Debug)]
 struct Event {
     node: NodeId,
+    /// The event before it at the same process; `None` for the first.
     previous: Option<EventId>,
+    /// The send of the message that it receives; `None` if it is not a receive.
     cause: Option<EventId>,
 }
 
 /// The events of an execution and their direct causes.
 #[derive(Clone, Debug, Default)]
 pub struct Execution {
+    /// The events, indexed by `EventId`.
     events: Vec<Event>,
+    /// The latest event of each process.
     last: BTreeMap<NodeId, EventId>,
 }
 
@@ -160,7 +165,8 @@ impl Execution {
         }
 
         // Searches back from `f`, and notes for each event the effect by which it was reached.
-        // Causes have lower numbers, so events before `e` are irrelevant.
+        // Causes have lower numbers, so events before `e` are irrelevant. `effect` therefore begins
+        // at `e`.
         let mut effect: Vec<Option<EventId>> = vec![None; f.0 - e.0];
         let mut open = vec![f];
         while let Some(event) = open.pop() {
@@ -173,6 +179,7 @@ impl Execution {
             }
         }
 
+        // Follows the notes forward. `e` has none if the search has not reached it.
         let mut path = vec![e];
         let mut event = e;
         while event != f {
@@ -186,6 +193,8 @@ impl Execution {
     pub fn pasts(&self) -> Pasts {
         let words = self.len().div_ceil(WORD_BITS);
         let mut bits = vec![0_u64; words * self.len()];
+        // The past of an event consists of its direct causes and their pasts. Causes have lower
+        // numbers, so their rows are already complete.
         for id in (0..self.len()).map(EventId) {
             let (earlier, own) = bits.split_at_mut(id.0 * words);
             for cause in self.causes(id) {
@@ -228,6 +237,7 @@ impl Execution {
         Ok(())
     }
 
+    /// The direct causes of an event, of which there are at most two.
     fn causes(&self, event: EventId) -> impl Iterator<Item = EventId> + use<> {
         let Event { previous, cause, .. } = self.events[event.0];
         previous.into_iter().chain(cause)
@@ -248,7 +258,9 @@ impl Past {
 /// For each event the set of events that happened before it, a bit each.
 #[derive(Clone, Debug)]
 pub struct Pasts {
+    /// The length of one event's row in `bits`.
     words: usize,
+    /// The rows of all events, one after another.
     bits: Vec<u64>,
 }
 

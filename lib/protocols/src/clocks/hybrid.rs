@@ -115,7 +115,7 @@ impl HybridTimestamp {
     }
 
     fn successor(self) -> Self {
-        // If `c` overflows, `l` rises: this is always the next number.
+        // Adding one to the 64 bits increments `c`. If `c` overflows, the carry raises `l`.
         HybridTimestamp(self.0.checked_add(1).expect("the year 2106 is not over"))
     }
 }
@@ -214,6 +214,8 @@ impl LogicalClock for HybridClock {
     }
 
     fn receive(&mut self, _: NodeId, stamp: &HybridTimestamp, wall: Wall) {
+        // A clock cannot keep the message from the wrapped machine. So if the stamp is too far
+        // ahead, the receive counts as a local event.
         if HybridClock::receive(self, *stamp, wall.since_epoch, STAMPED_OFFSET_MAX).is_err() {
             self.tick(wall.since_epoch);
         }

@@ -57,9 +57,10 @@ pub trait LogicalClock {
     type Reading: Data;
     /// Whether the clock needs FIFO channels that lose and repeat nothing.
     const NEEDS_CHANNELS: bool = false;
-    /// The pictures of a machine with this clock, from the entries of [`LogicalClock::inspect`].
+    /// The pictures that the laboratory draws of a machine with this clock, from the entries of
+    /// [`LogicalClock::inspect`].
     const PICTURES: &'static [Picture] = crate::pictures::clocks::LOGICAL;
-    /// The sentences about its steps.
+    /// The sentences with which the laboratory explains the steps of such a machine.
     const SENTENCES: &'static [Sentence] = &[];
 
     /// Records an event that neither sends nor receives.
@@ -91,6 +92,7 @@ pub struct StampedMessage<S, T> {
 pub struct Stamped<M, C: LogicalClock> {
     machine: M,
     clock: C,
+    /// The clock's reading after each event of the last step.
     events: Vec<C::Reading>,
 }
 
@@ -178,6 +180,8 @@ fn inner<M: Machine, C: LogicalClock>(input: Input<Stamped<M, C>>) -> Input<M> {
     }
 }
 
+/// The scope in which the wrapped machine steps. It stamps each message, and passes all other
+/// effects on unchanged.
 struct Stamping<'a, C: LogicalClock> {
     clock: &'a mut C,
     events: &'a mut Vec<C::Reading>,

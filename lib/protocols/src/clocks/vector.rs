@@ -85,7 +85,8 @@ impl VectorClock {
 
     /// Records the receive of a message with the vector `sent`, and returns its vector.
     pub fn receive(&mut self, sent: &VersionVector) -> VersionVector {
-        // No other process can know more events of this one than it does itself.
+        // No other process can know more events of this one than it does itself. So the own
+        // component is ignored, as are impossibly high counters.
         let others = sent.credible_to(&self.vector).filter(|(node, _)| **node != self.me);
         let others: VersionVector = others.map(|(node, clock)| (*node, clock)).collect();
         self.vector.merge(&others);
@@ -93,9 +94,9 @@ impl VectorClock {
     }
 }
 
-/// Whether an event at process `e` with the vector `of_e` happened before another event with the
-/// vector `of_f`. One comparison is enough: a process that knows of an event also knows everything
-/// that the event's process knew.
+/// Whether the event with the vector `of_e`, which took place at the process `e`, happened before
+/// the event with the vector `of_f`. Comparing one component is enough: a process that knows of an
+/// event also knows everything that the event's process knew.
 pub fn precedes(e: NodeId, of_e: &VersionVector, of_f: &VersionVector) -> bool {
     of_e.get(&e) <= of_f.get(&e) && of_e != of_f
 }

@@ -158,7 +158,7 @@ impl<R: Ord + Clone> VersionVector<R> {
         self.iter().filter(move |(replica, counter)| *counter <= credible_max(known.get(replica)))
     }
 
-    /// Whether all its counters are within reach of `known`.
+    /// Whether none of its counters is impossibly far ahead of `known`.
     pub fn is_credible_to(&self, known: &Self) -> bool {
         self.credible_to(known).count() == self.len()
     }
@@ -184,6 +184,7 @@ impl<R: Ord + Clone> VersionVector<R> {
     }
 
     fn includes(&self, other: &Self) -> bool {
+        // Zeros are not stored, so a shorter vector lacks the updates of some replica.
         self.len() >= other.len() && other.iter().all(|(replica, counter)| counter <= self.get(replica))
     }
 }

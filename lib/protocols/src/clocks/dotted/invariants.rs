@@ -28,7 +28,7 @@ impl<R: Ord> Default for Histories<R> {
 }
 
 impl<R: Ord + Clone> Histories<R> {
-    /// The history of a client that reads now.
+    /// The causal history that a client gets if it reads now: that of all versions together.
     pub fn seen(&self) -> CausalHistory<R> {
         self.versions.values().flatten().cloned().collect()
     }

@@ -130,7 +130,9 @@ impl<R: Ord + Clone> PartialOrd for Version<R> {
 /// The versions of a key that were not replaced, and all writes that are known of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub struct Siblings<V, R: Ord = NodeId> {
+    /// All writes of the key that are known here, including those that were replaced.
     context: VersionVector<R>,
+    /// The values that were not replaced, by the dots of their writes.
     values: BTreeMap<Dot<R>, V>,
 }
 
@@ -200,9 +202,11 @@ impl<V: Clone, R: Ord + Clone> Siblings<V, R> {
     /// Merges the set of another replica, and keeps what neither side has seen replaced. Returns
     /// whether this set changed.
     pub fn merge(&mut self, other: &Self) -> bool {
+        // A value that the other side knows of, but does not have, was replaced there.
         let before = self.values.len();
         self.values.retain(|dot, _| other.values.contains_key(dot) || !other.context.contains(dot));
         let mut changed = self.values.len() != before;
+        // Of the other side's values, those in this context are here already or were replaced here.
         for (dot, value) in &other.values {
             if !self.context.contains(dot) {
                 self.values.insert(dot.clone(), value.clone());

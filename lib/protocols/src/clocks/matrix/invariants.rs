@@ -8,8 +8,8 @@ use synod_machine::NodeId;
 
 use super::ReplicatedLog;
 
-/// Every row of every matrix is true: if `MC[k][j] = t` at any process, `k` has the records of `j`
-/// up to `t`.
+/// Checks that every row of every matrix is true: if the row of `k` at any process has the count
+/// `t` for `j`, then `k` has the records of `j` up to `t`.
 ///
 /// # Errors
 /// The false entry, and the actual count of its process.
@@ -30,7 +30,7 @@ pub fn claims_are_true<T: Clone>(logs: &BTreeMap<NodeId, &ReplicatedLog<T>>) -> 
     Ok(())
 }
 
-/// A log keeps only records that some row does not cover.
+/// Checks that a log keeps only the records that some process is not known to have.
 ///
 /// # Errors
 /// A record that all processes are known to have.

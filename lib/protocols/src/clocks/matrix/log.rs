@@ -1,4 +1,7 @@
 //! The replicated log: it keeps a record until the matrix shows that all processes have it.
+//!
+//! The rules are numbered as in the parent module. A record is named by the `Dot` of the event that
+//! appended it.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -38,7 +41,7 @@ pub struct ReplicatedLog<T> {
     clock: MatrixClock,
     /// The records in the order of arrival: causes before effects.
     records: Vec<(Dot, T)>,
-    /// A planted bug, unless it is zero: a record is discarded although this many processes lack
+    /// Zero, except for a planted bug: a record is discarded although this many processes may lack
     /// it.
     forgotten: usize,
 }
@@ -77,7 +80,7 @@ impl<T: Clone> ReplicatedLog<T> {
         self.records.is_empty()
     }
 
-    /// Adds a record of this process.
+    /// Adds a record of this process, and returns its dot.
     pub fn append(&mut self, value: T) -> Dot {
         let event = self.clock.tick();
         self.records.push((event, value));
@@ -85,7 +88,7 @@ impl<T: Clone> ReplicatedLog<T> {
         event
     }
 
-    /// The send of a message to a process (rule 2).
+    /// Records the send of a message to a process, and returns what it carries (rule 2).
     pub fn send_to(&mut self, to: NodeId) -> Update<T> {
         self.clock.tick();
         let lacks = |(event, _): &&(Dot, T)| !self.clock.is_known_to(to, event);
@@ -95,7 +98,8 @@ impl<T: Clone> ReplicatedLog<T> {
         }
     }
 
-    /// The receive of a message. Returns the records that are new here, causes before effects.
+    /// Records the receive of a message (rules 3 and 4). Returns the records that are new here,
+    /// causes before effects.
     pub fn receive(&mut self, from: NodeId, update: &Update<T>) -> Vec<(Dot, T)> {
         let known = self.clock.now();
         let is_new = |(event, _): &&(Dot, T)| !known.contains(event);
@@ -114,7 +118,7 @@ impl<T: Clone> ReplicatedLog<T> {
     }
 }
 
-/// A log of the process's own steps.
+/// As the clock of a `Stamped` machine, the log gets an empty record for each local event.
 impl LogicalClock for ReplicatedLog<()> {
     type Stamp = Update<()>;
     type Reading = VersionVector;

@@ -104,18 +104,20 @@ impl MatrixClock {
         &self.rows
     }
 
-    /// Records a local event or a send, and returns its number.
+    /// Records a local event or a send, and returns its dot: this process and the event's number.
     pub fn tick(&mut self) -> Dot {
         self.rows.entry(self.me).or_default().advance(self.me)
     }
 
-    /// Records the receive of a message with the matrix `sent` (rule 3).
+    /// Records the receive of a message with the matrix `sent` (rule 3), and returns its dot.
     pub fn receive(&mut self, from: NodeId, sent: &Matrix) -> Dot {
+        // The sender's own row, which is its vector clock.
         let theirs = sent.get(&from).map(|row| self.credible_part(row)).unwrap_or_default();
         for (process, row) in &mut self.rows {
             let Some(sent_row) = sent.get(process) else { continue };
             for (node, count) in sent_row.iter() {
-                // No row of the sender can be ahead of the sender's own row.
+                // The sender cannot know that a process has an event of which it does not know
+                // itself. So a higher count is invalid.
                 if count <= theirs.get(node) {
                     row.raise(*node, count);
                 }

@@ -1,4 +1,9 @@
-//! The options of a detector, with the paper's names in brackets.
+//! The options of a detector, and the times of heartbeats that follow from them. The symbols in
+//! brackets, and the algorithms NFD-S and NFD-E, are those of *the paper*: Chen, Toueg and
+//! Aguilera, "On the Quality of Service of Failure Detectors", 2002.
+//!
+//! A process is trusted while its latest heartbeat is *fresh*, which is until the next one is
+//! overdue.
 
 use core::time::Duration;
 
@@ -9,7 +14,7 @@ use crate::config_error::ConfigError;
 pub struct Config {
     /// The time between two heartbeats (`η`).
     pub interval: Duration,
-    /// How long after its time a heartbeat may come (`δ`).
+    /// How late a heartbeat may arrive before its sender is suspected (`δ`).
     pub shift: Duration,
     /// How a process finds out until when a heartbeat is fresh.
     pub freshness: Freshness,
@@ -17,7 +22,8 @@ pub struct Config {
     pub origin: Duration,
     /// How many processes must suspect one before it counts as failed.
     pub confirmations: u32,
-    /// A planted bug: a process that suspects another in several heartbeats counts as several.
+    /// A planted bug: a process that names a suspect in several heartbeats counts as several
+    /// confirmations.
     #[doc(hidden)]
     pub counts_repeats: bool,
 }
@@ -53,6 +59,8 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Checks that the options fit together.
+    ///
     /// # Errors
     /// The first rule that does not hold.
     pub fn validate(&self) -> Result<(), ConfigError> {
@@ -89,7 +97,7 @@ impl Config {
     }
 }
 
-/// A duration of so many nanoseconds, or the longest one.
+/// A duration of so many nanoseconds, but at most `u64::MAX` of them.
 pub(super) fn duration(nanoseconds: u128) -> Duration {
     Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(u64::MAX))
 }

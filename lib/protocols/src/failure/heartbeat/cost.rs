@@ -9,7 +9,8 @@ pub const fn messages_per_interval(processes: u64) -> u64 {
     processes * processes.saturating_sub(1)
 }
 
-/// The longest time from a crash until it is suspected for good, with synchronized clocks: `δ + η`.
+/// The longest time from a crash until the process is suspected for good, with synchronized clocks:
+/// the shift `δ` plus the interval `η`.
 pub fn detection_time_max(config: &Config) -> Duration {
     config.shift.saturating_add(config.interval)
 }

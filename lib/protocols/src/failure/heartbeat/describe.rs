@@ -7,7 +7,8 @@ use synod_machine::*;
 use super::{Config, Detector, Event, Freshness, Message, State, Suspicions, Timer};
 use crate::words::few;
 
-/// The number of heartbeats from which NFD-E estimates the next one, as in the paper's simulations.
+/// The number of heartbeats from which `Freshness::Estimated` (NFD-E) estimates the next one, as in
+/// the simulations of Chen, Toueg and Aguilera.
 const WINDOW: usize = 32;
 
 impl Describe for Detector {
@@ -63,6 +64,7 @@ impl Describe for Detector {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message {
         Self { number, suspects } if suspects.is_empty() => "heartbeat {number}";

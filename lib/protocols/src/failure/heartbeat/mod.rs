@@ -146,7 +146,7 @@ impl Detector {
         &self.config
     }
 
-    /// Trusts all processes at first, because no heartbeat can have arrived yet.
+    /// Trusts all processes for one detection time, because no heartbeat can have arrived yet.
     fn start(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Self>) {
         let patience = detection_time_max(&self.config);
         for (node, peer) in &mut self.peers {
@@ -238,7 +238,7 @@ impl Detector {
     }
 
     /// The number of processes that suspect `node`: this one, and the trusted ones that report a
-    /// suspicion. The last report of a suspect may be out of date.
+    /// suspicion. The reports of suspects do not count, because they may be out of date.
     fn sources(&self, node: NodeId) -> u32 {
         let trusted = self.peers.values().filter(|peer| peer.state == State::Alive);
         1 + trusted.filter_map(|peer| peer.suspects.get(&node)).sum::<u32>()
@@ -282,6 +282,7 @@ impl Machine for Detector {
             }
         }
         view.show("next heartbeat", self.next);
+        // An entry that begins with `_` is only for the laboratory's picture.
         view.pairs("_beliefs", beliefs);
     }
 }

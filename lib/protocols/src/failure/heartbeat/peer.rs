@@ -1,4 +1,7 @@
 //! The state that a process keeps for another, and the freshness of its latest heartbeat.
+//!
+//! A peer is trusted while its latest heartbeat is *fresh*, which is until the next one is overdue.
+//! `Freshness` has three ways to compute that time.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -14,10 +17,12 @@ pub(super) struct Peer {
     pub state: State,
     /// Its latest heartbeat is fresh until this time.
     pub fresh_until: Mono,
-    /// The suspects in its latest heartbeat. Each counts once.
+    /// The suspects in its latest fresh heartbeat, each with the confirmations that this peer
+    /// counts for. That is always 1, except with the planted bug `counts_repeats`.
     pub suspects: BTreeMap<NodeId, u32>,
     /// The number of its latest heartbeat.
     latest: u64,
+    /// The offsets of its last heartbeats, which only `Freshness::Estimated` uses.
     offsets: Offsets,
 }
 
@@ -33,12 +38,14 @@ pub(super) enum Heard {
 }
 
 impl Peer {
-    /// Processes a heartbeat.
+    /// Processes a heartbeat. If it is fresh, it sets `fresh_until` and replaces the suspects.
     pub fn hear(&mut self, message: &Message, cx: &Context<'_>, config: &Config) -> Heard {
         let number = message.number;
         let fresh_until = match config.freshness {
             Freshness::Estimated { window } => {
                 let offset = nanoseconds(cx.now) - signed(config.sent_at(number));
+                // If the sender's clock was set, the estimate begins anew, and the number may be
+                // lower than the last.
                 if self.offsets.is_far_from(offset) {
                     self.offsets.0.clear();
                 } else if number <= self.latest {
@@ -47,6 +54,7 @@ impl Peer {
                 self.offsets.add(offset, window);
                 self.estimate_fresh_until(number, config)
             }
+            // These two checks apply to both of the remaining ways.
             _ if is_too_early(number, cx, config) => return Heard::Nonsense,
             _ if number <= self.latest => return Heard::Stale,
             Freshness::Synchronized => cx.now + config.is_fresh_for(number, cx.wall.since_epoch),
@@ -68,7 +76,8 @@ impl Peer {
         Heard::Fresh
     }
 
-    /// NFD-E: a heartbeat is fresh until the expected arrival of the next one, and for δ more.
+    /// The time until which a heartbeat is fresh with `Freshness::Estimated`: the expected arrival
+    /// of the next one, plus the shift δ.
     fn estimate_fresh_until(&self, number: u64, config: &Config) -> Mono {
         let next_sent = signed(config.sent_at(number) + config.interval.as_nanos());
         let expected = next_sent + self.offsets.mean();
@@ -77,19 +86,22 @@ impl Peer {
     }
 }
 
-/// Whether a heartbeat was sent in the future, as far as two clocks with their errors can tell. A
-/// timer that fires a little early sends one before its time.
+/// Whether a heartbeat's number lies in the future, even if both clocks have their largest errors.
+/// One more interval is allowed, because a timer that fires a little early sends a heartbeat before
+/// its time.
 fn is_too_early(number: u64, cx: &Context<'_>, config: &Config) -> bool {
     let latest = cx.wall.since_epoch + cx.wall.error * 2 + config.interval;
     config.sent_at(number) > latest.as_nanos()
 }
 
-/// The offsets of the last heartbeats: the receipt by this process's clock, less the send by the
-/// other's, in nanoseconds. They differ only by the delays.
+/// The offsets of the last heartbeats, in nanoseconds: the time of the receipt by this process's
+/// monotonic clock, minus the time of the send by the peer's wall clock. They differ from each
+/// other only by the delays.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Offsets(VecDeque<i128>);
 
-/// No message takes so long: the sender's clock was set.
+/// An offset this far from the mean shows that the sender's clock was set, because no message takes
+/// so long.
 const CLOCK_WAS_SET: Duration = Duration::from_secs(60);
 
 impl Offsets {

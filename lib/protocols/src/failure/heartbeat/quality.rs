@@ -1,16 +1,22 @@
 //! The quality of service of NFD-S: its value for given parameters, and the parameters that meet
 //! given demands. All times are in seconds.
+//!
+//! NFD-S is the detector with synchronized clocks in *the paper*: Chen, Toueg and Aguilera, "On the
+//! Quality of Service of Failure Detectors", 2002. A heartbeat is sent every `η`, and its
+//! *freshness point* is `δ` later. From that point on, the sender is suspected unless this
+//! heartbeat or a later one has arrived. A *mistake* is the suspicion of a process that is up.
 
 /// A link: its losses and delays. Both are independent from message to message.
 #[derive(Clone, Copy, Debug)]
 pub struct Link<D> {
     /// The probability that a message is lost (`p_L`).
     pub loss: f64,
-    /// The probability that a message takes longer than a time above zero, `Pr(D > x)`.
+    /// The function that gives the probability that a message takes longer than a time above zero,
+    /// `Pr(D > x)`.
     pub takes_longer: D,
 }
 
-/// Delays of an exponential distribution.
+/// The function `takes_longer` for delays with an exponential distribution.
 pub fn exponential(mean: f64) -> impl Fn(f64) -> f64 + Clone {
     move |time| libm::exp(-time / mean)
 }
@@ -37,7 +43,7 @@ impl<D: Fn(f64) -> f64> Link<D> {
 pub struct Parameters {
     /// The time between two heartbeats (`η`).
     pub interval: f64,
-    /// How long after its time a heartbeat may come (`δ`).
+    /// How long after it is sent a heartbeat may arrive (`δ`).
     pub shift: f64,
 }
 
@@ -52,7 +58,7 @@ pub struct Quality {
     pub query_accuracy: f64,
 }
 
-/// Pieces into which an interval is cut to sum up the time of suspicion.
+/// The number of pieces into which `sum` cuts its range.
 const PIECES: u32 = 4_096;
 
 impl Parameters {
@@ -63,12 +69,16 @@ impl Parameters {
     /// freshness point where none has, although the heartbeat before was there.
     pub fn quality<D: Fn(f64) -> f64>(&self, link: &Link<D>) -> Quality {
         let Parameters { interval, shift } = *self;
+        // The number of later heartbeats that are sent before the next freshness point.
         let fresh = libm::ceil(shift / interval) as u32;
+        // This is `u`: the heartbeat of this freshness point and all later ones are missing.
         let is_suspected = |x: f64| -> f64 {
             (0..=fresh).map(|later| link.is_missing(shift + x - f64::from(later) * interval)).product()
         };
+        // The probability that a mistake begins at a given freshness point.
         let begins = (1.0 - link.is_missing(shift + interval)) * is_suspected(0.0);
-        // The last heartbeat that counts is sent in between, and `u` has a bend there.
+        // `suspected` is the mean time of suspicion in one interval, the integral of `u`. It is
+        // summed in two parts, because `u` has a bend where the last heartbeat that counts is sent.
         let bend = (f64::from(fresh) * interval - shift).clamp(0.0, interval);
         let suspected = sum(0.0, bend, is_suspected) + sum(bend, interval, is_suspected);
         Quality {
@@ -96,9 +106,10 @@ pub struct Demands {
     pub mistake_duration_max: f64,
 }
 
-/// Intervals that are tried, from the longest down.
+/// The number of evenly spaced intervals that `configure` tries, from the longest down.
 const STEPS: u32 = 10_000;
-/// Halvings of the step between the last interval that fails and the first that does not.
+/// How often `configure` then halves the step between the last interval that fails and the first
+/// that does not.
 const HALVINGS: u32 = 50;
 
 /// The longest time between heartbeats with which NFD-S meets the demands, and the shift that goes
@@ -106,8 +117,11 @@ const HALVINGS: u32 = 50;
 /// arrives in time.
 pub fn configure<D: Fn(f64) -> f64>(demands: &Demands, link: &Link<D>) -> Option<Parameters> {
     let detection = demands.detection_time_max;
+    // The probability that a heartbeat arrives within the detection time.
     let arrives = 1.0 - link.is_missing(detection);
+    // The longest interval that meets the demands on the duration of a mistake and on detection.
     let longest = (arrives * demands.mistake_duration_max).min(detection);
+    // Whether mistakes are rare enough with this interval.
     let is_rare = |interval: f64| {
         // A mistake needs every heartbeat that could be there to be missing. The loop ends as soon
         // as that is rare enough.

@@ -51,6 +51,7 @@ impl Describe for Detector {
     }
 }
 
+// The `Debug` texts, which traces and diagrams show. A message's first word is its kind.
 messages! {
     Message { Self::Start => "start"; Self::Heartbeat => "heartbeat"; }
 }

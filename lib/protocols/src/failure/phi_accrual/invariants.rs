@@ -8,7 +8,8 @@ use synod_machine::NodeId;
 
 use super::{Event, Phi};
 
-/// The last threshold that each process has reported of each other.
+/// The last threshold that each process has reported for each other one since that one's last
+/// heartbeat. A key is the reporting process and the watched one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Levels(BTreeMap<(NodeId, NodeId), Phi>);
 

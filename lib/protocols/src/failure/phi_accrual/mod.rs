@@ -93,6 +93,7 @@ pub struct Detector {
 /// Another process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Peer {
+    /// The times between the arrivals of its last heartbeats.
     gaps: Gaps,
     /// The last arrival, or the start of this process.
     last: Mono,
@@ -100,12 +101,13 @@ struct Peer {
     has_arrived: bool,
     /// How many of the thresholds its level has reached.
     reached: usize,
-    /// When it reaches the next one.
+    /// When its level reaches the next threshold, unless it has reached them all.
     due: Mono,
 }
 
 impl Peer {
-    /// Forgets all gaps, and begins at `now`.
+    /// Forgets all gaps, and begins at `now`. `has_arrived` says whether a message from the peer
+    /// arrived then, so that the next one ends a gap.
     fn begin(&mut self, now: Mono, config: &Config, has_arrived: bool) {
         self.gaps = Gaps::expecting(config.interval);
         self.last = now;
@@ -168,6 +170,7 @@ impl Detector {
         }
     }
 
+    /// Sends a heartbeat to all peers, and sets the timer for the next one.
     fn broadcast(&self, message: Message, fx: &mut Effects<'_, Self>) {
         for peer in self.peers.keys() {
             fx.send(*peer, message);
@@ -175,7 +178,7 @@ impl Detector {
         fx.arm(Timer::Heartbeat, self.config.interval..=self.config.interval);
     }
 
-    /// Computes when a process reaches its next threshold.
+    /// Computes when a process reaches its next threshold, and sets a timer for that moment.
     fn look_ahead(&mut self, node: NodeId, now: Mono, fx: &mut Effects<'_, Self>) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let Some(threshold) = self.config.thresholds.get(peer.reached) else { return };
@@ -249,12 +252,14 @@ impl Machine for Detector {
             Input::Start { .. } => self.start(cx.now, fx),
             Input::Receive { from, message } => self.receive(from, message, cx.now, fx),
             Input::Fire(Timer::Heartbeat) => self.broadcast(Message::Heartbeat, fx),
+            // `Timer::Threshold` only causes a step, in which `accrue` has already done the work.
             _ => {}
         }
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The points of a course.
+        /// The number of points in a *course*: the curve that the laboratory draws of a peer's
+        /// level, from its last heartbeat on.
         const POINTS: u32 = 24;
         /// The index of the point at which a course reaches the highest threshold.
         const THRESHOLD_POINT: u32 = POINTS - 3;
