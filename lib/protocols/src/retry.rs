@@ -68,6 +68,7 @@ impl RetryPolicy {
         let mut wait = self.first.min(self.longest);
         for _ in 1..attempt {
             let longer = wait.saturating_mul(self.growth_percent) / 100;
+            // All later waits are equal, so a high number of attempts needs no long loop.
             if wait == self.longest || longer == wait {
                 break;
             }

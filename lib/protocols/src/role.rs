@@ -11,6 +11,7 @@ use synod_machine::{Effects, Input, Machine, NodeId, RequestId, Scope, Ticket};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Same;
 
+// `C` is the machine of a role, and `P` the combined machine.
 impl<C, P> Scope<C, P> for Same
 where
     C: Machine,
@@ -46,7 +47,7 @@ where
     }
 }
 
-/// Converts an input of the combined machine into one of a role.
+/// Converts an input of the combined machine `P` into an input of the role `C`.
 pub fn input<C, P>(input: Input<P>) -> Input<C>
 where
     P: Machine,

@@ -23,11 +23,11 @@ pub type WithColours = LaiYang<Transfers>;
 pub struct Setup {
     /// All nodes.
     pub nodes: Vec<NodeId>,
-    /// Whether the channels form a directed ring. Otherwise all nodes are connected.
+    /// Whether the channels form a directed ring. Otherwise each node has a channel to every other.
     pub is_ring: bool,
     /// The application of every node. Its peers are taken from the channels.
     pub transfers: Config,
-    /// The interval at which the first node checks for termination, if it does.
+    /// The interval at which the first node checks for termination; `None` if it does not.
     pub period: Option<Duration>,
 }
 
@@ -39,6 +39,7 @@ impl Setup {
         Setup { nodes: nodes.to_vec(), is_ring: false, transfers, period: None }
     }
 
+    /// The channels and the application of the node `me`.
     fn node(&self, me: NodeId) -> (Topology, Transfers) {
         let mut topology = Topology::complete(me, self.nodes.iter().copied());
         if self.is_ring {
@@ -134,7 +135,8 @@ impl Describe for WithColours {
     }
 }
 
-/// Both algorithms accept the same fault lines.
+/// The kinds of messages that a scenario can name in its faults. Both algorithms list all of them,
+/// so that one scenario can run with either.
 const KINDS: &[&str] = &["money", "marker", "announcement", "part"];
 
 impl Kinds for Message<Transfer, Account> {

@@ -8,7 +8,8 @@ use core::time::Duration;
 
 use synod_machine::{Context, Mono, View};
 
-/// The clocks of a node at its last step. Readings between steps are those of that moment.
+/// The clocks of a node at its last step. A machine has no clock of its own, so it answers with
+/// these when it is read between steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct LastStep {
     now: Mono,
@@ -35,7 +36,8 @@ fn inspect_clock(view: &mut View, time: ntp::Timestamp, error: Option<Duration>)
         Some(error) => view.text("error", format_args!("±{:.3} ms", error.as_secs_f64() * 1e3)),
         None => view.text("error", "unknown"),
     }
-    // From noon to noon, because simulated runs begin at midnight.
+    // Pictures get the time since noon. Simulated runs begin at midnight, where the time of day
+    // would wrap around for a clock that is slightly behind.
     let nanos = (time.nanoseconds().rem_euclid(NANOS_PER_DAY) + NANOS_PER_DAY / 2) % NANOS_PER_DAY;
     view.text("_clock", format_args!("{:.3} ms", nanos as f64 / 1e6));
 }

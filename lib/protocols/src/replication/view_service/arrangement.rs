@@ -25,26 +25,28 @@ pub enum Arrangement {
 /// Which servers of a chain answer reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Reads {
-    /// The tail.
+    /// Only the tail.
     #[default]
     Tail,
-    /// All. One with an update under way for that register asks the tail (CRAQ).
+    /// All servers. One that has an uncommitted update of the requested key leaves the read to the
+    /// tail (as in CRAQ, Terrace and Freedman 2009).
     Everywhere,
-    /// All, without asking the tail. These reads can be stale.
+    /// All servers, without asking the tail. These reads can be stale.
     Unchecked,
 }
 
 /// The place of a server in a view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Place {
-    /// The server that it gets updates from. Without one it gets them from clients.
+    /// The server that it gets updates from. `None` for the first server, which gets them from
+    /// clients.
     pub upstream: Option<NodeId>,
     /// The servers that it passes them on to.
     pub downstream: Vec<NodeId>,
-    /// Whether it answers clients.
+    /// Whether it answers clients on behalf of all servers, as the primary and the tail do.
     pub answers: bool,
-    /// Whether it knows by itself what is committed. Otherwise it learns that from the upstream
-    /// neighbour.
+    /// Whether it knows by itself what is committed: an update that is durable here and downstream.
+    /// The primary and all servers of a chain do. A backup learns it from the primary.
     pub decides: bool,
 }
 
@@ -65,7 +67,7 @@ impl Arrangement {
         }
     }
 
-    /// Whether updates are acknowledged before others have them.
+    /// Whether the primary acknowledges an update to its client before the backups have it.
     pub fn is_asynchronous(self) -> bool {
         self == Arrangement::PrimaryBackup { synchronous: false }
     }

@@ -1,4 +1,4 @@
-//! Options of all nodes.
+//! The options and limits of the view service and its servers.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,7 +7,7 @@ use synod_machine::NodeId;
 
 use super::Arrangement;
 
-/// Options and limits. All nodes must have the same.
+/// Options and limits. All nodes must have the same ones.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// How the servers of a view pass updates on.

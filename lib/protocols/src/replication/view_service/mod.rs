@@ -13,7 +13,8 @@
 //! # The rules
 //!
 //! - **A view** has a number and a list of servers, each of which has every committed update. The
-//!   order of the list gives each its [place](Place), by the [`Arrangement`].
+//!   order of the list gives each its [place](Place), by the [`Arrangement`]. A server gets updates
+//!   from its *upstream* neighbour, and passes them on to its *downstream* neighbours.
 //! - **Servers send regular heartbeats.** One that is silent for too long is left out of the next
 //!   view. The last one stays even if it is silent, because no other server has the data.
 //! - **A server that comes back joins.** It gets the updates that it lacks from its upstream
@@ -21,18 +22,18 @@
 //!   the writes go on. Once it has every committed update, the next view has it as a server.
 //! - **A restarted server cannot go on in its view**, because it may have lost updates that it had
 //!   passed on before its own disk had them. The service begins another view of the same servers.
-//! - **When a view begins**, the log of its first server counts. The others keep their committed
-//!   updates, and replace the rest by those of their upstream neighbours. This happens in one step,
-//!   so that a server always has the updates that others rely on it to have.
+//! - **When a view begins**, the log of its first server is authoritative. The others keep their
+//!   committed updates, and replace the rest by those of their upstream neighbours. This happens in
+//!   one step, so that a server always has the updates that others rely on it to have.
 //! - **Servers ignore messages of other views.** So a server that was left out cannot commit
 //!   anything: the others no longer acknowledge its updates.
 //! - **A lease lets a server answer reads** without any message. It begins when the server sent its
 //!   heartbeat, and ends before the service may leave it out (Gray and Cheriton, "Leases", SOSP
 //!   1989).
 //!
-//! [`keyed::Node`] is the machine, and its keys and values are bytes. `keyed/service.rs` is the
-//! view service, `keyed/server/` a server, `keyed/log.rs` its log, `keyed/invariants.rs` the
-//! properties below.
+//! [`keyed::Node`] is the machine, and its keys and values are bytes. A key with its value is
+//! called a *register*. `keyed/service.rs` is the view service, `keyed/server/` a server,
+//! `keyed/log.rs` its log, `keyed/invariants.rs` the properties below.
 //!
 //! # What is guaranteed
 //!

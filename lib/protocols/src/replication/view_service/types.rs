@@ -7,7 +7,8 @@ use synod_machine::NodeId;
 
 use crate::words::few;
 
-/// The position of an update in the log, from 1.
+/// The position of an update in the log (its *log sequence number*), from 1. Position 0 is before
+/// the first update.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Lsn(pub u64);
 
@@ -21,7 +22,7 @@ impl Lsn {
 /// The servers that keep the data.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct View {
-    /// Counts the views, from 1.
+    /// Counts the views, from 1. A node that knows no view has 0.
     pub number: u64,
     /// The servers in order. Each has every committed update.
     pub servers: Vec<NodeId>,

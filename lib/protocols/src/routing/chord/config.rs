@@ -42,7 +42,7 @@ pub struct Config {
     pub flaws: Flaws,
 }
 
-/// The rules as first published, and other bugs.
+/// Deliberate bugs, one of which is to follow the rules as first published.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Flaws {
     /// Join, stabilize and notify as in the paper of 2001: a joining node knows only its successor,

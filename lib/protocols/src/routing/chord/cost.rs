@@ -1,4 +1,4 @@
-//! Formulas for the cost of Chord.
+//! Formulas for the cost of Chord. "Paper" is Stoica et al. 2003.
 
 /// The mean path length on a ring of `2^log2_nodes` nodes with fingers. On average half the bits of
 /// a distance are one, and each takes a step (paper, sections 4.3 and 6.3). The first node and the
@@ -18,7 +18,8 @@ pub fn recursive_messages(hops: u64) -> u64 {
     2 * hops + u64::from(hops > 0)
 }
 
-/// Messages of a round of stabilization without changes.
+/// Messages of a round of stabilization without changes: a question to the successor, its answer,
+/// and a notification.
 pub const STABILIZE_MESSAGES: u64 = 3;
 
 /// The average number of keys that move to a node that joins `nodes` others.

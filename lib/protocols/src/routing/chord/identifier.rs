@@ -63,6 +63,7 @@ impl Ring {
         self.of_hash(position::of_numbers(node.0, 0, 0))
     }
 
+    /// The highest m bits of a hash.
     fn of_hash(self, hash: u64) -> Identifier {
         Identifier(hash >> (u64::BITS - self.bits))
     }

@@ -1,5 +1,6 @@
-//! Zave's invariants and their consequences, for all members at one moment. If one does not hold
-//! its function returns the members that show it, and a sentence.
+//! The invariants by which Zave (2017) proves Chord correct, and their consequences, for all
+//! members at one moment. If one does not hold, its function returns the members that show it, and
+//! a sentence.
 //!
 //! The *extended list* of a node is itself followed by its successors. Only live members are
 //! checked: a node in a list that is not among them is dead.
@@ -50,6 +51,7 @@ pub struct Members<'a> {
 struct Member<'a> {
     config: &'a Config,
     table: &'a Table,
+    /// The member serves the keys after this identifier up to its own; `None` if it serves none.
     owned_after: Option<Identifier>,
 }
 
@@ -135,6 +137,7 @@ impl<'a> Members<'a> {
         for chord in self.each() {
             let ring = chord.config.ring;
             let list = extended(chord);
+            // A member that is alone is its own successor.
             let alone = list.len() == 2 && list[0] == list[1];
             let places: Vec<u64> =
                 list.iter().map(|peer| ring.distance(chord.table.me.id, peer.id)).collect();
@@ -225,6 +228,7 @@ impl<'a> Members<'a> {
 
     /// No key is served by two nodes. Holds while no node crashes.
     pub fn one_owner(&self) -> Result<(), RingViolation> {
+        // Each range ends at its owner. So two ranges overlap if one contains the other's owner.
         let owners = || self.each().filter(|chord| chord.owned_after.is_some());
         for chord in self.each() {
             let Some(after) = chord.owned_after else { continue };

@@ -75,10 +75,13 @@ pub struct Search {
     key: Identifier,
     /// The advice of the nodes on the path, the nearest to the key last.
     way: Vec<Advice>,
+    /// The nodes that did not answer.
     dead: BTreeSet<NodeId>,
     /// Nodes whose advice contained only dead nodes. They are not asked again, but may own the key.
     exhausted: BTreeSet<NodeId>,
+    /// The number of nodes that were asked, whether or not they answered.
     steps: u32,
+    /// The number of nodes that answered.
     hops: u32,
 }
 
@@ -96,7 +99,7 @@ impl Search {
         }
     }
 
-    /// A search that begins at another node, for a node without a routing table.
+    /// A search that begins by asking `contact`, for a node `me` that has no routing table yet.
     pub fn through(ring: Ring, key: Identifier, me: Peer, contact: Peer) -> Self {
         let own = Advice { from: me, successors: Vec::new(), preceding: Vec::from([contact]) };
         Search::new(ring, key, own)
@@ -130,6 +133,7 @@ impl Search {
                 return Next::Lost;
             }
 
+            // The first live successor owns the key if the key lies between the adviser and it.
             let alive = |peer: &&Peer| !self.dead.contains(&peer.node);
             if let Some(owner) = advice.successors.iter().find(alive)
                 && self.ring.up_to(advice.from.id, self.key, owner.id)

@@ -4,12 +4,12 @@
 //! # The problem
 //!
 //! On a hash ring every node can compute the owner of a key if it knows all nodes. With very many
-//! nodes that come and go, none does. In Chord (Stoica, Morris, Karger, Kaashoek and Balakrishnan,
-//! SIGCOMM 2001; *the paper* is the version of Transactions on Networking, 2003) each node knows a
-//! few others and asks them. The lookup is the easy part. It is harder to keep one ring while nodes
-//! join and fail, and the rules as first published do not (Zave, "Using Lightweight Modeling to
-//! Understand Chord", 2012). The rules here are the corrected and proven ones (Zave, "Reasoning
-//! About Identifier Spaces: How to Make Chord Correct", TSE 2017: *Zave*).
+//! nodes that come and go, no node knows them all. In Chord (Stoica, Morris, Karger, Kaashoek and
+//! Balakrishnan, SIGCOMM 2001; *the paper* is the version of Transactions on Networking, 2003) each
+//! node knows a few others and asks them. The lookup is the easy part. It is harder to keep one
+//! ring while nodes join and fail, and the rules as first published do not (Zave, "Using
+//! Lightweight Modeling to Understand Chord", 2012). The rules here are the corrected and proven
+//! ones (Zave, "Reasoning About Identifier Spaces: How to Make Chord Correct", TSE 2017: *Zave*).
 //!
 //! # The rules
 //!

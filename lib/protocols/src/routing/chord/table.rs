@@ -11,11 +11,12 @@ use super::{Identifier, Peer, Ring, Routes};
 pub struct Table {
     pub(super) ring: Ring,
     pub(super) me: Peer,
-    /// Length of the successor list.
+    /// The most successors that the node keeps.
     pub(super) kept: usize,
     pub(super) predecessor: Option<Peer>,
     /// Nearest first. Contains the node itself only if that is the only one.
     pub(super) successors: Vec<Peer>,
+    /// One for each bit of an identifier; `None` if no other node is known for it.
     pub(super) fingers: Vec<Option<Peer>>,
 }
 
@@ -45,10 +46,11 @@ impl Table {
         self.successors.first().copied()
     }
 
-    /// Replaces the successor list by `head` and its own successors. The list ends where it would
-    /// pass this node.
+    /// Replaces the successor list by `head`, followed by `rest`, which are the successors of
+    /// `head`. The list ends where it would reach or pass this node.
     pub(super) fn set_successors(&mut self, head: Peer, rest: &[Peer]) {
         self.successors.clear();
+        // The distance of the last entry from this node. It falls when the list wraps around.
         let mut last = 0;
         for peer in core::iter::once(&head).chain(rest) {
             let distance = self.ring.distance(self.me.id, peer.id);
@@ -63,7 +65,8 @@ impl Table {
         }
     }
 
-    /// Removes a dead node from successors and fingers. `rectify` replaces a dead predecessor.
+    /// Removes a dead node from successors and fingers. A dead predecessor stays until another node
+    /// claims its place (`on_notify` in `keyed/stabilization.rs`).
     pub(super) fn forget(&mut self, node: NodeId) {
         self.successors.retain(|peer| peer.node != node);
         self.forget_finger(node);
@@ -108,7 +111,7 @@ impl Routes for Table {
         let known = self.fingers.iter().rev().flatten().chain(self.successors.iter());
         let mut nearer: Vec<Peer> =
             known.copied().filter(|peer| self.ring.between(self.me.id, peer.id, key)).collect();
-        // Most fingers repeat the one before them.
+        // Most fingers repeat the one before them, so this first `dedup` shortens the sort.
         nearer.dedup();
         nearer.sort_by_key(|peer| self.ring.distance(peer.id, key));
         nearer.dedup();

@@ -8,7 +8,7 @@ use super::{Identifier, Peer};
 #[allow(deprecated)]
 pub use crate::released::Manner;
 
-/// Number of a question or an operation at its node.
+/// The number of a question to another node, or of a client's operation. Each node counts its own.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Call(pub u64);
 
@@ -62,7 +62,7 @@ pub enum Event {
 pub enum Timer {
     /// The next round of stabilization.
     Stabilize,
-    /// The next finger.
+    /// The lookup of the next finger.
     FixFinger,
     /// The next attempt to join.
     Join,
@@ -79,7 +79,7 @@ pub enum Timer {
 pub enum Membership {
     /// It is not part of the ring.
     Outside {
-        /// Whether it was, and has handed its keys over.
+        /// Whether it was a member, and has left on command after handing its keys over.
         left: bool,
     },
     /// It is searching for its position.
@@ -88,7 +88,7 @@ pub enum Membership {
     Member,
     /// It is still part of the ring, and is handing its keys over.
     Leaving {
-        /// The request to answer.
+        /// The command to leave, which is answered when the successor has taken the keys.
         id: RequestId,
     },
 }

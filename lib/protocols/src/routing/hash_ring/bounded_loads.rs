@@ -1,10 +1,14 @@
 //! Consistent hashing with bounded loads: no node has many more keys than the others.
 //!
 //! Every node has a capacity, slightly more than its fair share. A key is stored at the first node
-//! in its preference order that is not full. The placement does not depend on the order in which
-//! keys arrive, because of one invariant: *a key has passed only full nodes*. When a node is not
-//! full any more, keys that passed it return, one for each free place, and the places that this
-//! frees are filled in the same way. When capacities shrink, surplus keys move on.
+//! that is not full, in the order of the ring from the key's position ([`HashRing::preference`]).
+//! It has *passed* the nodes before that one. All operations keep one invariant: *a key has passed
+//! only full nodes*. When a node is not full any more, keys that passed it return, one for each
+//! free place, and the places that this frees are filled in the same way. When capacities shrink,
+//! surplus keys move on.
+//!
+//! As in Mirrokni et al. 2018, `m` is the number of keys, `w` a node's weight and `W` the total
+//! weight. Capacities depend on `m`, so adding or removing one key can move others.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -43,10 +47,12 @@ pub struct Relocation<K> {
 pub struct BoundedLoads<K> {
     ring: HashRing,
     slack: Slack,
-    /// The sum of all weights, and the number of nodes of each weight.
+    /// The sum of the weights of all nodes.
     weight_sum: u64,
+    /// The number of nodes of each weight above zero.
     weights: BTreeMap<u32, u64>,
     keys: BTreeMap<K, KeyLocation>,
+    /// For each node, the keys that it stores.
     held: BTreeMap<NodeId, BTreeSet<K>>,
     /// For each node, the keys that passed it because it was full.
     passed: BTreeMap<NodeId, BTreeSet<K>>,
@@ -178,12 +184,14 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         self.keys.iter().map(|(key, location)| (key, location.position, location.at))
     }
 
+    /// The capacity of a node of this weight if there are `keys` keys in total.
     fn capacity_of(&self, weight: u32, keys: u64) -> u64 {
         let allowed_per_thousand = 1_000 + u128::from(self.slack.per_thousand);
         let share = u128::from(keys) * u128::from(weight) * allowed_per_thousand;
         share.div_ceil(1_000 * u128::from(self.weight_sum)) as u64
     }
 
+    /// Whether the capacity of any node differs between a total of `keys` and a total of `others`.
     fn capacities_differ(&self, keys: u64, others: u64) -> bool {
         self.weights.keys().any(|weight| self.capacity_of(*weight, keys) != self.capacity_of(*weight, others))
     }
@@ -209,6 +217,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
     /// Stores a key at the first node in its preference order that is not full. `m` is the number
     /// of keys that determines the capacities.
     fn place_key(&mut self, key: K, position: u64, m: u64, origins: &mut Origins<K>) {
+        // A key that the operation has not removed from a node is new.
         origins.entry(key.clone()).or_insert(None);
         let mut full = Vec::new();
         let mut room = None;
@@ -236,8 +245,8 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         Some(location)
     }
 
-    /// Removes the key from the `passed` sets of the nodes before its own, beginning with `first`
-    /// if that is given.
+    /// Removes the key from the `passed` sets of the nodes that it passed on its way to `location`.
+    /// With `first`, the key moves back only to that node, so it stays in the sets of earlier ones.
     fn forget_passed(&mut self, key: &K, location: KeyLocation, first: Option<NodeId>) {
         let walk = self.ring.preference(location.position).take_while(|node| *node != location.at);
         let is_before_first = |node: &NodeId| first.is_some_and(|first| *node != first);
@@ -269,6 +278,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         }
     }
 
+    /// Fills the room at `node` with keys that have passed it, and then the room that those leave.
     fn take_back_from(&mut self, node: NodeId, origins: &mut Origins<K>) {
         let m = self.keys.len() as u64;
         // Each step moves a key closer to its first choice, so this ends. The node that loses the
@@ -290,6 +300,7 @@ impl<K: Ord + Clone> BoundedLoads<K> {
         }
     }
 
+    /// The keys of `origins` that have ended at another node than they began at.
     fn relocations(&self, origins: Origins<K>) -> Vec<Relocation<K>> {
         let relocated = origins.into_iter().map(|(key, from)| Relocation { to: self.at(&key), key, from });
         relocated.filter(|moved| moved.from != moved.to).collect()

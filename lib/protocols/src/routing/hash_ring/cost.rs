@@ -2,7 +2,8 @@
 
 /// The square of the relative standard deviation of a node's share, with `nodes` nodes of `points`
 /// points each. The points are uniform, so a share follows a beta distribution with the parameters
-/// `v` and `v (n - 1)`. Its variance over the square of its mean is `(n - 1) / (v n + 1)`.
+/// `v` and `v (n - 1)`, for `v` points and `n` nodes. Its variance over the square of its mean is
+/// `(n - 1) / (v n + 1)`.
 pub fn relative_deviation_squared(nodes: u64, points: u64) -> f64 {
     (nodes.saturating_sub(1)) as f64 / (nodes * points + 1) as f64
 }

@@ -31,8 +31,8 @@ pub fn replicas_apart(ring: &HashRing, position: u64, count: usize) -> Result<()
     Ok(())
 }
 
-/// Only necessary keys move (Karger et al., "monotonicity"): to joining nodes, or from leaving
-/// ones.
+/// Only necessary keys move (Karger et al., "monotonicity"): to nodes that join or gain weight, or
+/// from nodes that leave or lose weight.
 pub fn minimal_movement(before: &HashRing, after: &HashRing) -> Result<(), String> {
     let weight = |ring: &HashRing, node: NodeId| ring.member(node).map_or(0, |member| member.weight);
     for moved in before.moves_to(after) {
@@ -59,8 +59,8 @@ pub fn loads_bounded<K: Ord + Clone>(loads: &BoundedLoads<K>) -> Result<(), Stri
     Ok(())
 }
 
-/// A key has passed only full nodes (Mirrokni et al., section 2), so its node does not depend on
-/// the order in which keys arrived.
+/// A key has passed only full nodes (Mirrokni et al., section 2), so a search for it can stop at
+/// the first node that has room.
 pub fn passed_only_full<K: Ord + Clone>(loads: &BoundedLoads<K>) -> Result<(), String> {
     for (_, position, at) in loads.locations() {
         for node in loads.ring().preference(position).take_while(|node| *node != at) {

@@ -31,8 +31,8 @@
 //!
 //! - The same nodes, weights and seed always give the same ring, in whatever order the nodes were
 //!   added.
-//! - When a node joins, keys move only to it. When a node leaves, only its keys move. A change of
-//!   weight is like one or the other.
+//! - When a node joins, keys move only to it. When a node leaves, only its keys move. A higher
+//!   weight acts like a join, and a lower one like a departure.
 //! - Replicas are on distinct nodes and in as many distinct zones as possible.
 //! - With bounded loads a node of weight `w` has at most `ceil((1 + epsilon) m w / W)` of `m` keys,
 //!   where `W` is the total weight. A key that is not at its first choice has passed only full
@@ -45,11 +45,12 @@
 //!
 //! # What it costs
 //!
-//! No messages. Memory: one entry per point. Finding an owner is a binary search with `log2(n v)`
-//! comparisons. When a node of average weight joins, `K / (n + 1)` of `K` keys move. With `v`
-//! points per node, a node's share deviates from the fair one by a relative standard deviation of
-//! `1 / sqrt(v)`: 100 % for one point, 10 % for a hundred. With bounded loads, adding or removing a
-//! key moves `O(1 / epsilon^2)` others on average, for any number of keys.
+//! No messages. Memory: one entry per point. With `n` nodes of `v` points each, finding an owner is
+//! a binary search with `log2(n v)` comparisons. When a node of average weight joins, `K / (n + 1)`
+//! of `K` keys move. With `v` points per node, a node's share deviates from the fair one by a
+//! relative standard deviation of `1 / sqrt(v)`: 100 % for one point, 10 % for a hundred. With
+//! bounded loads, adding or removing a key moves `O(1 / epsilon^2)` others on average, for any
+//! number of keys.
 //!
 //! # Where this differs from the papers
 //!
@@ -133,8 +134,9 @@ pub struct Member {
 pub struct HashRing {
     config: Config,
     members: BTreeMap<NodeId, Member>,
-    /// If two nodes have the same position, with a probability of 2^-64 per pair, the lower id owns
-    /// it, in whatever order they joined.
+    /// The position and the node of each point. If two points have the same position, with a
+    /// probability of 2^-64 per pair, the node with the lower id owns it, in whatever order they
+    /// joined.
     points: BTreeSet<(u64, NodeId)>,
 }
 
@@ -171,7 +173,7 @@ impl HashRing {
             "expected at most {POINTS_OF_NODE_MAX} points of {node}, found {new}"
         );
         // The position of a point depends only on its index, so after a change of weight the common
-        // points stay.
+        // points stay. At most one of the two loops runs.
         for index in old..new {
             self.points.insert((self.point(node, index), node));
         }

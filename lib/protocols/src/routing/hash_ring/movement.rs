@@ -43,12 +43,14 @@ impl HashRing {
         let next_seed = next.config.seed;
         assert!(seed == next_seed, "expected rings of one seed, found {seed} and {next_seed}");
 
+        // Between two adjacent points of either ring, all positions have one old and one new owner.
         let mut ends: Vec<u64> =
             self.points.iter().chain(&next.points).map(|(position, _)| *position).collect();
         ends.sort_unstable();
         ends.dedup();
 
         let mut moves: Vec<Move> = Vec::new();
+        // The first range wraps around, so it begins after the last point.
         let Some(mut after) = ends.last().copied() else { return moves };
         for upto in ends {
             let from = self.owner(upto);
@@ -66,7 +68,8 @@ impl HashRing {
     }
 }
 
-/// The range of positions that one point gives to its node.
+/// The range of positions that one point gives to its node: after `after`, up to and including
+/// `upto`.
 pub(super) struct Arc {
     pub after: u64,
     pub upto: u64,

@@ -7,12 +7,13 @@ use synod_machine::NodeId;
 use super::HashRing;
 
 impl HashRing {
-    /// The nodes of `count` replicas for a position, the owner first. First the next nodes along
-    /// the ring in new zones, then those that were skipped because of their zones. Fewer if there
-    /// are not enough nodes.
+    /// The nodes of `count` replicas for a position, the owner first. It walks along the ring and
+    /// takes one node of each zone. If the zones are too few, it adds the nodes that it has
+    /// skipped. The result is shorter if there are not enough nodes.
     pub fn replicas(&self, position: u64, count: usize) -> Vec<NodeId> {
         let mut chosen: Vec<NodeId> = Vec::with_capacity(count.min(self.members.len()));
         let mut zones: Vec<u64> = Vec::new();
+        // The nodes that were skipped because their zone already has a replica.
         let mut passed: Vec<NodeId> = Vec::new();
         let owning = self.members.values().filter(|member| member.weight > 0).count();
         for (_, node) in self.walk(position) {
@@ -37,7 +38,8 @@ impl HashRing {
         chosen
     }
 
-    /// All nodes, each once, in the order in which a key at this position tries them.
+    /// All nodes with a weight above zero, each once, in the order in which a key at this position
+    /// tries them.
     pub fn preference(&self, position: u64) -> impl Iterator<Item = NodeId> + '_ {
         let mut seen: Vec<NodeId> = Vec::new();
         self.walk(position).filter_map(move |(_, node)| {

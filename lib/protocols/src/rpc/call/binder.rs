@@ -18,10 +18,12 @@ pub struct Binder {
     bindings: BTreeMap<Interface, Entry>,
 }
 
-/// The server of an interface, and the write that answers about it must wait for.
+/// The server of an interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Entry {
     binding: Binding,
+    /// The write of this binding, for which all answers about it wait. It is 0 for a binding that
+    /// was read from the log, and then holds nothing back.
     ticket: Ticket,
 }
 
@@ -31,6 +33,7 @@ impl Binder {
         Self::default()
     }
 
+    /// Records that `from` serves the interface, in place of any other server, and confirms it.
     fn export(
         &mut self,
         from: NodeId,
@@ -50,6 +53,7 @@ impl Binder {
         }
 
         let ticket = match known {
+            // A repeated export needs no new write.
             Some(known) if known.binding == binding => known.ticket,
             // A delayed export of an earlier incarnation.
             Some(_) if known_incarnation > incarnation => {
@@ -99,6 +103,7 @@ impl Machine for Binder {
                 self.export(from, interface, incarnation, fx);
             }
             Input::Receive { from, message: Message::Import(interface) } => self.import(from, interface, fx),
+            // A binder makes no calls.
             Input::Command { id, .. } => {
                 fx.reply(id, Reply::Failed { call: None, failure: Failure::NotBound })
             }

@@ -1,5 +1,9 @@
 //! The client: it numbers calls and repeats them until they are answered or given up. Exactly-once
 //! calls are recorded on disk first.
+//!
+//! A call is *open* until it is answered or given up. It is then *closed*, an exactly-once call
+//! only once that is durable. Each request tells the server which calls are closed, so that the
+//! server can drop their results. An *activity* is one incarnation of the client.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -41,12 +45,14 @@ pub struct Client {
     incarnation: Incarnation,
     /// The write of this incarnation. Nothing is sent before it is durable.
     started: Ticket,
+    /// The server, once the binder has named one.
     binding: Option<Binding>,
-    /// Unanswered requests to the binder; 0 if none was sent.
+    /// The number of imports that were sent while calls wait for the first binding; 0 if no calls
+    /// wait for it.
     binder_attempts: u32,
     open: BTreeMap<CallId, Open>,
-    /// Exactly-once calls whose answer is not yet recorded durably: they would be repeated after a
-    /// crash.
+    /// The answered exactly-once calls whose `Write::Answered` is not durable yet, by its ticket.
+    /// They would be repeated after a crash, so the server must keep their results.
     unsynced_answers: BTreeMap<Ticket, CallId>,
     next_sequence: u64,
     /// The records of calls since the log was last rewritten, or since the start.
@@ -55,7 +61,7 @@ pub struct Client {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Open {
-    /// The request that waits; `None` if the call was found in the log.
+    /// The command that waits for the reply; `None` if the call was found in the log at the start.
     client: Option<RequestId>,
     semantics: Semantics,
     procedure: u32,
@@ -64,7 +70,7 @@ struct Open {
     /// The server and incarnation that an at-most-once call was first sent to. It is never sent to
     /// another.
     bound: Option<Binding>,
-    /// The write that records an exactly-once call.
+    /// The write that records an exactly-once call; 0 if there is no write to wait for.
     recorded: Ticket,
 }
 
@@ -156,6 +162,7 @@ impl Client {
         match self.binding {
             Some(_) => self.transmit(call, fx),
             None if self.binder_attempts == 0 => self.ask_binder(fx),
+            // An import is under way, and its answer sends all waiting calls.
             None => {}
         }
     }
@@ -196,8 +203,7 @@ impl Client {
         }
     }
 
-    /// The lowest number of a call in this activity that is not yet closed: answered or given up,
-    /// and recorded if it is an exactly-once call.
+    /// The lowest number of a call in this activity that is not yet closed.
     fn first_not_closed(&self, activity: Activity) -> u64 {
         let open =
             self.open.keys().chain(self.unsynced_answers.values()).filter(|call| call.activity == activity);
@@ -224,6 +230,7 @@ impl Client {
             self.fail(call, Failure::Unknown, fx);
             return;
         }
+        // Another server may have taken over the interface.
         if open.attempts.is_multiple_of(ATTEMPTS_BEFORE_BINDER) {
             self.send_import(fx);
         }
@@ -272,6 +279,7 @@ impl Client {
         }
     }
 
+    /// Removes an open call and returns it; `None` if it is not open.
     fn close(&mut self, call: CallId, fx: &mut Effects<'_, Self>) -> Option<Open> {
         let open = self.open.remove(&call)?;
         fx.disarm(Timer::Retry(call));
@@ -284,6 +292,8 @@ impl Client {
         Some(open)
     }
 
+    /// Replaces the log by a checkpoint of the open exactly-once calls, if it has grown long
+    /// enough.
     fn compact(&mut self, fx: &mut Effects<'_, Self>) {
         if self.writes < CALL_WRITES_MAX {
             return;
@@ -315,6 +325,8 @@ impl Client {
         fx.hold(self.started, |fx| fx.send(self.config.binder, import));
     }
 
+    /// Repeats an unanswered import. Once the retry policy is used up, only exactly-once calls wait
+    /// on.
     fn on_bind_timer(&mut self, fx: &mut Effects<'_, Self>) {
         if !self.config.retry.continues_after(self.binder_attempts) {
             let waiting: Vec<CallId> = self
@@ -337,6 +349,7 @@ impl Client {
     fn on_imported(&mut self, binding: Option<Binding>, fx: &mut Effects<'_, Self>) {
         // Without a server, the timer repeats the import.
         let Some(binding) = binding else { return };
+        // A delayed answer must not bring back an earlier incarnation of the same server.
         let known = self.binding.filter(|known| known.server == binding.server);
         if known.is_none_or(|known| known.incarnation < binding.incarnation) {
             self.binding = Some(binding);
@@ -376,6 +389,7 @@ impl Machine for Client {
             Input::Receive { from, message: Message::Refused { call, refusal } } => {
                 self.on_refused(from, call, refusal, fx);
             }
+            // The server has the call, so the next repetition can wait.
             Input::Receive { message: Message::Working { call }, .. } if self.open.contains_key(&call) => {
                 let longest = self.config.retry.longest;
                 fx.arm(Timer::Retry(call), longest..=longest);

@@ -15,7 +15,7 @@ use super::*;
 use crate::retry::RetryPolicy;
 use crate::words::{few, text};
 
-/// The configuration of a binder, a server, and clients at all other nodes.
+/// The configuration of a whole group: a binder, a server, and clients at all other nodes.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// The options of the server, which name the interface and the binder.

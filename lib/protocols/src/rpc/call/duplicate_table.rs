@@ -1,9 +1,9 @@
 //! The duplicate table: which calls were executed, and their results.
 //!
-//! The calls of an activity are numbered, and the client says below which number it needs no more
-//! results. So an activity takes only as much memory as it has open calls, and any request below
-//! that number is a late repetition (Birrell and Nelson 1984, section 3.2: the next call
-//! acknowledges the last result).
+//! The calls of an *activity* (one incarnation of a client) are numbered, and the client says below
+//! which number it needs no more results. So an activity takes only as much memory as it has open
+//! calls, and any request below that number is a late repetition (Birrell and Nelson 1984, section
+//! 3.2: the next call acknowledges the last result).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -16,18 +16,22 @@ use super::{Activity, CallId, Incarnation, Remembered};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct DuplicateTable {
     activities: BTreeMap<Activity, Record>,
-    /// The oldest incarnation of each client with open calls.
+    /// For each client, its oldest incarnation that may have open calls. All calls of earlier ones
+    /// are closed.
     oldest: BTreeMap<NodeId, Incarnation>,
 }
 
+/// The calls of one activity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Record {
     /// The client needs no results of calls below this number.
     closed: u64,
+    /// The results of the executed calls, by their numbers.
     results: BTreeMap<u64, Kept>,
 }
 
-/// The results of a call, and the write that answers must wait for.
+/// The results of a call, and the write that answers must wait for. The ticket is 0 if there is
+/// none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Kept {
     pub results: Bytes,
@@ -37,6 +41,7 @@ pub(super) struct Kept {
 /// The state of a call in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Known {
+    /// The call has not been executed, as far as the table knows.
     Nothing,
     Executed(Kept),
     /// The client needs no result any more.
@@ -104,6 +109,7 @@ impl DuplicateTable {
         saved.collect()
     }
 
+    /// The table of a checkpoint. The oldest saved activity of each client counts as its `oldest`.
     pub(super) fn restore(saved: Vec<Remembered>) -> Self {
         let mut table = DuplicateTable::default();
         for Remembered { activity, closed, results } in saved {

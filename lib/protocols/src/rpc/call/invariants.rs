@@ -1,4 +1,4 @@
-//! The properties of the call semantics, checked by executions, answers and effects.
+//! The properties of the call semantics, as checks of the executions, answers and effects of a run.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -8,14 +8,15 @@ use synod_machine::NodeId;
 
 use super::{Activity, CallId, Event, Incarnation, Semantics};
 
-/// A property that does not hold, and a sentence.
+/// The name of a property that does not hold, and a sentence that says why.
 pub type Broken = (&'static str, String);
 
 /// Counts the executions of each call and checks them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Executions {
     executed: BTreeMap<CallId, u64>,
-    /// The newest incarnation of each client (second) that each server (first) has seen.
+    /// For each pair `(server, client)`, the newest incarnation of the client that the server has
+    /// reported.
     heard: BTreeMap<(NodeId, NodeId), Incarnation>,
     /// Whether *at most once* is also demanded of calls with [`Semantics::Maybe`].
     holds_maybe: bool,
@@ -55,6 +56,8 @@ impl Executions {
         let allows_only_one = match semantics {
             Semantics::AtMostOnce => true,
             Semantics::Maybe => self.holds_maybe || self.holds_all,
+            // A crash can undo an execution of an exactly-once call before its record is durable.
+            // So `exactly_once` counts the effects instead.
             Semantics::AtLeastOnce | Semantics::ExactlyOnce => self.holds_all,
         };
         if *count > 1 && allows_only_one {

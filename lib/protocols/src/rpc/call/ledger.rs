@@ -31,7 +31,8 @@ pub const POST: u32 = 1;
 /// Procedure: returns the number of postings.
 pub const COUNT: u32 = 2;
 
-/// The highest count of different numbers, so that the state fits into a write.
+/// The highest count of different numbers, so that the state fits into one marshaled list. Postings
+/// of further numbers are ignored.
 const POSTINGS_MAX: usize = 500;
 
 impl Ledger {

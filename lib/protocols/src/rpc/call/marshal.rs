@@ -91,6 +91,7 @@ fn put_number(out: &mut Vec<u8>, number: usize) {
     out.extend_from_slice(&number.to_be_bytes());
 }
 
+/// Appends a string or opaque data, after the discriminant `arm`.
 fn put_opaque(out: &mut Vec<u8>, arm: usize, bytes: &[u8]) {
     put_number(out, arm);
     // A value that is cut here still makes the list too long, so `marshal` refuses it.
@@ -100,6 +101,7 @@ fn put_opaque(out: &mut Vec<u8>, arm: usize, bytes: &[u8]) {
     out.resize(out.len().next_multiple_of(UNIT_BYTES), 0);
 }
 
+/// A reader of marshaled bytes. `at` is the position of the next unread byte.
 struct Rest<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -154,7 +156,7 @@ pub enum MarshalError {
     TooMany(usize),
     /// More bytes than [`MARSHALED_BYTES_MAX`].
     TooLong,
-    /// The bytes end too early, after this many.
+    /// The bytes end within the item that begins at this position.
     Short(usize),
     /// The bytes from this position on are invalid.
     Garbage(usize),

@@ -25,8 +25,9 @@
 //!   the [retry policy](crate::retry) say.
 //! - **The server** (`server.rs`) recognises repeated at-most-once and exactly-once calls by its
 //!   *duplicate table* (`duplicate_table.rs`). It answers them from the table, or says that the
-//!   call is being executed. With each request the client says which calls are closed, so that
-//!   their results can be dropped. The entries of an inactive client expire.
+//!   call is being executed. With each request the client says which calls are *closed*, that is,
+//!   answered or given up, so that their results can be dropped. The entries of an inactive client
+//!   expire.
 //! - **When a server crashes** it loses the table of at-most-once calls. These calls are bound to
 //!   its incarnation, a durable number. If a repetition arrives in a later incarnation the server
 //!   refuses it, and the client reports that the outcome is unknown.
@@ -52,7 +53,7 @@
 //! # What is assumed
 //!
 //! Durable writes survive crashes ([`Needs::stable_storage`]), or an incarnation would be used
-//! twice. No message is in transit longer than the table remembers an activity
+//! twice. No message is in transit longer than the table remembers an inactive client
 //! ([`Needs::bounded_delay`], [`ServerConfig::retention_least`]); a later one would be executed
 //! again. Messages may be lost, repeated and reordered, and all nodes may crash. Procedures are
 //! deterministic.

@@ -1,4 +1,8 @@
 //! The server: it executes calls as often as their semantics allow, and remembers their results.
+//!
+//! At-most-once and exactly-once calls each have a duplicate table, from which repetitions are
+//! answered. Only exactly-once calls are logged, and a start executes them again to restore the
+//! service's state and their table. An *activity* is one incarnation of a client.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -16,10 +20,10 @@ use super::{
 use crate::credible::credible_max;
 use crate::retry::RetryPolicy;
 
-/// The highest number of calls that a server executes at a time. It is busy for further ones.
+/// The highest number of calls that a server executes at a time. It refuses further ones as busy.
 pub const RUNNING_MAX: usize = 256;
 
-/// The highest number of activities that a server remembers. It is busy for further ones.
+/// The number of remembered activities at which a server refuses all new calls as busy.
 pub const ACTIVITIES_MAX: usize = 4_096;
 
 /// Number of recorded calls after which the log is replaced by the state.
@@ -107,6 +111,7 @@ pub struct Server<S> {
     ready: bool,
     /// Whether the binder has confirmed the export of this incarnation.
     exported: bool,
+    /// The number of exports that this incarnation has sent.
     binder_attempts: u32,
     /// The calls that are being executed, by the number of their [`Timer::Execute`].
     running: BTreeMap<u64, Request>,
@@ -196,8 +201,8 @@ impl<S: Service> Server<S> {
 
     fn on_request(&mut self, from: NodeId, request: Request, fx: &mut Effects<'_, Self>) {
         let Request { call, semantics, .. } = request;
-        // An open call must not be below the closed ones, and its incarnation not before the
-        // oldest. Incarnations that are too high are invalid, since no higher ones would be left.
+        // A request cannot declare its own call closed. An absurdly high incarnation is invalid
+        // too: all true incarnations of the client would count as orphans after it.
         let newest = self.newest.get(&from).copied().unwrap_or_default();
         let is_sensible = request.closed <= call.sequence
             && request.oldest <= call.activity.incarnation
@@ -246,7 +251,8 @@ impl<S: Service> Server<S> {
         self.running.values().any(|running| running.call == call)
     }
 
-    /// Looks a call up in the table for its semantics.
+    /// Looks a call up in the table for its semantics. It also drops the results that the request
+    /// declares closed, and restarts the retention time of an at-most-once activity.
     fn look_up(&mut self, request: &Request, fx: &mut Effects<'_, Self>) -> Known {
         let activity = request.call.activity;
         let table = match request.semantics {
@@ -291,6 +297,7 @@ impl<S: Service> Server<S> {
         }
     }
 
+    /// Executes a call at once, or when the configured time of an execution has passed.
     fn begin(&mut self, request: Request, fx: &mut Effects<'_, Self>) {
         if *self.config.execution.end() == Duration::ZERO {
             self.execute(&request, fx);
@@ -319,6 +326,7 @@ impl<S: Service> Server<S> {
         let results = marshaled(&results);
         fx.note("rpc.server_stub.marshal_bytes", results.len() as u64);
 
+        // The write that the response waits for. Ticket 0 holds nothing back.
         let mut ticket = Ticket(0);
         match semantics {
             Semantics::Maybe | Semantics::AtLeastOnce => {}
@@ -332,6 +340,7 @@ impl<S: Service> Server<S> {
         fx.hold(ticket, |fx| fx.send(to, Message::Response { call, results }));
     }
 
+    /// Counts a recorded call, and replaces the log by a checkpoint if it has grown long enough.
     fn compact(&mut self, fx: &mut Effects<'_, Self>) {
         self.writes += 1;
         if self.writes < EXECUTED_WRITES_MAX {
@@ -351,6 +360,8 @@ impl<S: Service> Server<S> {
         }
     }
 
+    /// Forgets the at-most-once calls of an inactive activity, unless a call of it is still
+    /// running.
     fn expire(&mut self, activity: Activity, fx: &mut Effects<'_, Self>) {
         if self.running.values().any(|request| request.call.activity == activity) {
             self.arm_expiry(activity, fx);

@@ -80,7 +80,8 @@ pub struct Request {
     pub semantics: Semantics,
     /// The incarnation of the server that it is for.
     pub server: Incarnation,
-    /// The client needs no results of this activity's calls below this number.
+    /// This activity's calls below this number are *closed*: the client needs their results no
+    /// more.
     pub closed: u64,
     /// Incarnations of the client before this one have no open calls.
     pub oldest: Incarnation,
@@ -134,7 +135,7 @@ impl Message {
 /// Why a server does not execute a call.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// It is for an earlier incarnation of the server. Contains the current one.
+    /// The at-most-once call is for another incarnation of the server. Contains the current one.
     Stale(Incarnation),
     /// The server has seen a later incarnation of the client, so the call is an orphan.
     Orphan,
@@ -213,7 +214,8 @@ pub enum Event {
     },
     /// A server has seen a new incarnation of a client.
     Reincarnated(Activity),
-    /// A call from before this client's restart, found in its log, is answered.
+    /// A call from before this client's restart, found in its log, is answered. Nobody waits for
+    /// its reply.
     Recovered {
         /// The call.
         call: CallId,
@@ -227,7 +229,7 @@ pub enum Timer {
     Retry(CallId),
     /// Client: ask the binder again. Server: export the interface again.
     Bind,
-    /// Server: an execution ends.
+    /// Server: the execution with this number ends.
     Execute(u64),
     /// Server: an activity was inactive for the retention time.
     Expire(Activity),
@@ -249,9 +251,9 @@ pub struct Recorded {
 pub struct Remembered {
     /// The activity.
     pub activity: Activity,
-    /// Calls below this number are closed.
+    /// The client needs no results of calls below this number.
     pub closed: u64,
-    /// The results of the other calls.
+    /// The number and the marshaled results of each executed call that is not closed.
     pub results: Vec<(u64, Bytes)>,
 }
 

@@ -1,4 +1,8 @@
 //! A client's stub: imports the interface, hands out A-stacks, and traps.
+//!
+//! An *A-stack* is the memory for the arguments of one call, which the client shares with the
+//! server. To *trap* is to enter the kernel. The numbered rules are those of the [parent
+//! module](super).
 
 use alloc::collections::{BTreeMap, VecDeque};
 
@@ -16,6 +20,7 @@ pub const WAITING_MAX: usize = 64;
 pub(super) struct Client {
     binding: Option<Binding>,
     is_importing: bool,
+    /// The number of calls so far, which also numbers them.
     calls_made: u64,
     /// The calls that have no A-stack yet, oldest first.
     waiting: VecDeque<Waiting>,
@@ -48,6 +53,7 @@ impl Client {
                     fx.note("lrpc.waited", 1);
                 }
             }
+            // This plays another thread of the client, which changes the latest call's argument.
             Command::Overwrite(value) => match self.open.values().next_back() {
                 Some(Open { stack, .. }) if config.transport == Transport::Lrpc => {
                     fx.send(SERVER, Message::Store { stack: *stack, value });
@@ -73,6 +79,7 @@ impl Client {
             }
             Message::Raise { call, failure } => {
                 let Some(Open { id, stack }) = self.open.remove(&call) else { return };
+                // The binding is revoked, so the next call imports the interface again.
                 if failure != Failure::InvalidStack && self.binding == Some(stack.binding) {
                     self.binding = None;
                 }

@@ -1,4 +1,7 @@
 //! The kernel: makes bindings, checks calls, and knows to which caller each thread returns.
+//!
+//! A *binding* is a client's permission to call the server, and an *A-stack* is the memory for the
+//! arguments of one call. The numbered rules are those of the [parent module](super).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +13,11 @@ use crate::credible::credible_max;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Kernel {
-    /// The server's domain; 0 until it has exported its interface.
+    /// The number of the server's present domain; 0 until the server has exported its interface.
     life: u64,
     /// The clients that wait for a binding.
     importing: BTreeSet<NodeId>,
+    /// The binding of each client.
     bindings: BTreeMap<NodeId, Binding>,
     bindings_made: u64,
     /// The linkage records: the caller of each A-stack that is in use.
@@ -71,7 +75,8 @@ impl Kernel {
         fx.send(SERVER, Message::Upcall { client, life: self.life, stack, arguments });
     }
 
-    /// Revokes all that belonged to the server's earlier domain (rule 5).
+    /// Begins the server's domain `life`, and revokes all that belonged to the earlier one (rule
+    /// 5). The imports that still wait are passed on to the new domain.
     fn export(&mut self, life: u64, fx: &mut Fx<'_>) {
         self.life = life;
         self.bindings.clear();
@@ -109,7 +114,8 @@ impl Kernel {
         }
     }
 
-    /// A return needs no check of rights: the linkage record proves the call.
+    /// Returns the thread to its caller (rule 4). This needs no check of rights, because the
+    /// linkage record proves the call.
     fn resume(&mut self, config: &Config, stack: Stack, results: Payload, fx: &mut Fx<'_>) {
         let Some(Linkage { client, call }) = self.linkages.remove(&stack) else { return };
         let results = match config.transport {

@@ -12,7 +12,8 @@
 //! # The rules
 //!
 //! Each node is a protection domain: `n1` is the kernel, `n2` the server, and the others are
-//! clients. An arrow is a thread that crosses from one domain into another.
+//! clients. A message, which diagrams draw as an arrow, is a thread that crosses from one domain
+//! into another.
 //!
 //! 1. **Binding.** The server exports its interface. A client imports it through the kernel, and
 //!    the server accepts the client. The kernel maps some *argument stacks* (A-stacks) into both
@@ -185,7 +186,8 @@ impl Machine for Domain {
         view.text("_transport", if self.config.transport == Transport::Lrpc { "shared" } else { "messages" });
     }
 
-    /// The messages already show their values, and how often these were copied.
+    /// All events are routine, because the messages already show the values and how often they were
+    /// copied.
     fn is_routine_event(_: &Event) -> bool {
         true
     }

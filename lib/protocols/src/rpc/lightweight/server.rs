@@ -1,4 +1,8 @@
 //! The server: accepts bindings, and runs its procedure on the threads of its clients.
+//!
+//! The procedure checks its argument when it is entered, and uses and returns it when a timer
+//! fires. If it reads the argument from the *A-stack*, which it shares with the client, the client
+//! can change it in between.
 
 use alloc::collections::BTreeMap;
 
@@ -8,6 +12,7 @@ use super::{Config, CopyOperation, Event, Fx, KERNEL, Message, Payload, Stack, T
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Server {
+    /// The number of the server's present domain, from 1.
     life: u64,
     running: BTreeMap<Stack, Activation>,
 }
@@ -35,7 +40,7 @@ impl Server {
 
     pub(super) fn receive(&mut self, config: &Config, from: NodeId, message: Message, fx: &mut Fx<'_>) {
         match (from, message) {
-            // The server has started before the kernel, which therefore knows no interface.
+            // The kernel knows no interface, because it has started after the server's export.
             (KERNEL, Message::Bind { life: 0, .. }) => fx.send(KERNEL, Message::Export { life: self.life }),
             (KERNEL, Message::Bind { client, life }) if life == self.life => {
                 fx.send(KERNEL, Message::Accept { client, life });
@@ -65,7 +70,8 @@ impl Server {
         }
     }
 
-    /// The procedure builds its results in place, so they need no copy in this domain.
+    /// Ends the procedure, and returns its argument as the result. The result is built in place, so
+    /// it needs no copy in this domain.
     pub(super) fn finish(&mut self, stack: Stack, fx: &mut Fx<'_>) {
         let Some(Activation { arguments, checked, .. }) = self.running.remove(&stack) else { return };
         fx.emit(Event::Executed { checked, used: arguments.value() });

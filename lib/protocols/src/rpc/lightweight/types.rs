@@ -1,4 +1,8 @@
 //! The types of a domain's interface, and the buffers whose copies are counted.
+//!
+//! An *A-stack* (argument stack) is memory that a client and the server share. A *binding object*
+//! is a client's permission to call the server. The server's domain can end and be replaced, and
+//! `life` numbers these domains.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -20,7 +24,7 @@ pub enum Transport {
     Restricted,
 }
 
-/// The options of all domains of a machine.
+/// The options, which all domains share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Config {
@@ -35,7 +39,7 @@ pub struct Config {
     pub bytes: u16,
     /// The time from the procedure's check of its argument to the use.
     pub execution: Duration,
-    /// Whether the server keeps the threads of its clients for ever.
+    /// Whether the procedure never returns, so that the server keeps the threads of its clients.
     pub captures: bool,
     /// Known bugs.
     pub flaws: Flaws,
@@ -99,7 +103,7 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// The arguments on the client's own stack.
+    /// The arguments on the client's own stack: `value`, padded with zeros to `size` bytes.
     pub(super) fn of(value: u64, size: u16) -> Self {
         let mut bytes = Vec::from(value.to_be_bytes());
         bytes.resize(bytes.len().max(size.into()), 0);
@@ -195,7 +199,7 @@ pub enum Message {
     },
 }
 
-/// The procedure on this A-stack ends.
+/// The server's timer, at which the procedure on this A-stack ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timer(pub Stack);
 

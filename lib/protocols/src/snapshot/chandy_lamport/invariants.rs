@@ -23,11 +23,13 @@ type Channel = (NodeId, NodeId);
 /// The events of a run. `T` is the type of the application's messages.
 #[derive(Clone, Debug)]
 pub struct History<T> {
+    /// The happens-before relation of all sends, receives and recordings.
     execution: Execution,
+    /// All messages of each channel, in the order in which they were sent.
     channels: BTreeMap<Channel, Vec<SentMessage<T>>>,
-    /// The event at which each node recorded its state.
+    /// For each snapshot, the event at which each node recorded its state.
     cuts: BTreeMap<SnapshotId, BTreeMap<NodeId, EventId>>,
-    /// How many markers were sent. More than one is a violation.
+    /// How many markers of each snapshot were sent on each channel. More than one is a violation.
     markers: BTreeMap<(SnapshotId, Channel), u64>,
     is_fifo: bool,
 }
@@ -53,7 +55,8 @@ impl<T> Default for History<T> {
 }
 
 impl<T: Clone + PartialEq + core::fmt::Debug> History<T> {
-    /// The history of channels that reorder: their states have no order.
+    /// Makes this a history of channels that may reorder, so the order of the messages in transit
+    /// is not checked.
     #[must_use]
     pub fn unordered(mut self) -> Self {
         self.is_fifo = false;
@@ -154,7 +157,7 @@ fn are_same<T: PartialEq>(expected: &[&T], found: &[T]) -> bool {
 }
 
 /// The messages that were sent before the sender recorded its state, and not received before the
-/// receiver did.
+/// receiver did. `sender` and `receiver` are the events of those two recordings.
 fn in_transit<'a, T>(
     messages: &'a [SentMessage<T>],
     sender: Option<&EventId>,
@@ -166,8 +169,8 @@ fn in_transit<'a, T>(
     };
     let mut in_transit: Vec<&SentMessage<T>> =
         messages.iter().filter(sent).filter(|message| !received(message)).collect();
-    // In the order of the channel, because messages that waited for a disk left later than they
-    // were sent.
+    // Sort by arrival, with those that have not arrived last. The order of the sends can differ,
+    // because a message that waited for a disk left later than it was sent.
     in_transit.sort_by_key(|message| (message.received.is_none(), message.received));
     in_transit.into_iter().map(|message| &message.message).collect()
 }

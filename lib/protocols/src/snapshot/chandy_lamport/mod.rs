@@ -17,7 +17,8 @@
 //!   state, the state of the channel is what it received on it since then.
 //! - Any process may begin, even several at once: [`Command::Snapshot`] and [`Command::Join`].
 //! - A process has finished its part when a marker has arrived on each incoming channel. It sends
-//!   the part to the collector (section 3.2 leaves this open), which returns the [`GlobalState`].
+//!   the part to the *collector*, the node that the snapshot's id names (section 3.2 leaves this
+//!   open). The collector returns the [`GlobalState`].
 //!
 //! Snapshots have ids and may overlap. Each has its own markers and recordings.
 //!
@@ -80,7 +81,7 @@ pub use types::{Command, Event, GlobalState, Message, Part, Recordable, Reply, S
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// Snapshots that one node collects at a time.
+/// The most snapshots that one node collects at a time.
 pub const COLLECTIONS_MAX: usize = 64;
 
 /// Messages of one snapshot.
@@ -110,14 +111,17 @@ pub struct ChandyLamport<M: Recordable> {
     collections: BTreeMap<SnapshotId, Collection<M>>,
     /// The number of this node's last snapshot.
     sequence: u64,
-    /// The newest snapshot of each collector that this node has recorded.
+    /// For each collector, the number of its newest snapshot that this node has recorded.
     recorded: BTreeMap<NodeId, u64>,
-    /// The last write, for each peer, that a message to it waits for.
+    /// For each peer, the last write that a held message of the application to it waits for. A
+    /// marker to that peer must wait as long, or it would overtake the message.
     held: BTreeMap<NodeId, Ticket>,
-    /// The last write that a marker waits for.
+    /// The last write that a marker waits for. Until it is durable, all new messages of the
+    /// application wait too.
     marker_held: Option<Ticket>,
 }
 
+/// This node's part of a snapshot, while messages in transit are still added to it.
 #[derive(Clone, Debug, Hash)]
 struct Recording<M: Recordable> {
     part: Part<M::State, M::Message>,
@@ -125,9 +129,11 @@ struct Recording<M: Recordable> {
     open: BTreeSet<NodeId>,
 }
 
+/// The parts of a snapshot that have reached the collector.
 #[derive(Clone, Debug, Hash)]
 struct Collection<M: Recordable> {
     parts: BTreeMap<NodeId, Part<M::State, M::Message>>,
+    /// The command that waits for the result, if a command to this node began the snapshot.
     client: Option<RequestId>,
 }
 
@@ -314,7 +320,7 @@ impl<M: Recordable> ChandyLamport<M> {
         }
     }
 
-    /// Messages that waited for this write have left.
+    /// Forgets the writes up to `ticket`, because the messages that waited for them have left.
     fn on_durable(&mut self, ticket: Ticket) {
         self.held.retain(|_, last| *last > ticket);
         self.marker_held = self.marker_held.filter(|last| *last > ticket);

@@ -4,9 +4,11 @@ use synod_machine::{Effects, Machine, NodeId, RequestId, Scope, Ticket};
 
 use super::{Event, Recordable, Reply};
 
-/// Passes the application's effects on. The algorithms differ only in what they do with a message.
+/// Passes the application's effects on, for both Chandy and Lamport's algorithm and Lai and Yang's.
+/// They differ only in what they do with a message.
 pub struct PassOn<F> {
-    /// Does the work of [`Scope::message`].
+    /// Turns a message of the application into one of the algorithm. It gets the receiver, the
+    /// message, and the write that the message waits for, if any.
     pub wrap_message: F,
 }
 

@@ -51,7 +51,8 @@ impl Topology {
     }
 }
 
-/// A node's part of a snapshot.
+/// A node's part of a snapshot. `S` is the type of the application's states, `T` that of its
+/// messages.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Part<S, T> {
     /// The node's state.
@@ -90,7 +91,8 @@ impl<S, T> GlobalState<S, T> {
 pub enum Message<T, S> {
     /// A message of the application.
     Application(T),
-    /// Marks the end of the snapshot's messages on this channel.
+    /// The sender has recorded its state for this snapshot. The marker separates the messages on
+    /// this channel that were sent before that from those after it.
     Marker(SnapshotId),
     /// A finished part, sent to the collector.
     Part {
@@ -113,14 +115,15 @@ pub enum Command<C> {
     Application(C),
 }
 
-/// The answer to a [`Command`].
+/// The answer to a [`Command`]. `R` is the type of the application's replies.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Reply<R, S, T> {
     /// The requested snapshot.
     Snapshot(GlobalState<S, T>),
     /// This node already collects too many snapshots. Try again later.
     Busy,
-    /// The node has recorded its state for this snapshot.
+    /// The answer to [`Command::Join`]. With Lai and Yang's algorithm it also answers
+    /// [`Command::Snapshot`] at a node that is not the collector.
     Joined,
     /// A reply of the application.
     Application(R),

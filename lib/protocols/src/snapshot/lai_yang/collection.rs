@@ -1,4 +1,8 @@
-//! The collector's work: from states and histories to global states.
+//! The collector of Lai and Yang's snapshot, which joins the processes' reports into global states.
+//!
+//! A report has a process's state, and the messages that it has sent and received since its
+//! previous report. It covers several snapshots if the process learned of them at once. The
+//! messages in transit are carried over from one snapshot to the next.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -29,7 +33,8 @@ impl<S: Clone, T: Clone> Collection<S, T> {
         self.complete
     }
 
-    /// Adds a report for the snapshots up to `last`. Returns whether it can be needed.
+    /// Adds a report for the snapshots up to `last`. Returns `false`, and drops it, if it covers no
+    /// snapshot that is still incomplete.
     pub(super) fn add(&mut self, from: NodeId, last: u64, report: Report<S, T>) -> bool {
         let is_needed = report.first <= last && last > self.complete;
         if is_needed {
@@ -38,7 +43,8 @@ impl<S: Clone, T: Clone> Collection<S, T> {
         is_needed
     }
 
-    /// The next global state for which all processes have reported.
+    /// Completes the next snapshot and returns its global state, if all processes have reported for
+    /// it.
     pub(super) fn next(&mut self, me: NodeId, members: &BTreeSet<NodeId>) -> Option<GlobalState<S, T>> {
         let number = self.next_number(members)?;
         self.complete = number;
@@ -56,13 +62,14 @@ impl<S: Clone, T: Clone> Collection<S, T> {
         let mut lasts = BTreeSet::new();
         for member in members {
             let (last, report) = self.reports.get(member)?.first_key_value()?;
-            // Reports can overtake each other.
+            // This report has overtaken an earlier one, which is still missing.
             if report.first > wanted {
                 return None;
             }
             lasts.insert(*last);
         }
-        // If all have recorded the same state for several snapshots, the last stands for them.
+        // If all have recorded the same state for several snapshots, only the last of them is
+        // completed, and stands for the others.
         lasts.first().copied()
     }
 
@@ -87,6 +94,8 @@ impl<S: Clone, T: Clone> Collection<S, T> {
             for (from, numbers) in core::mem::take(&mut report.received) {
                 received.push(((from, *member), numbers));
             }
+            // A report that also covers later snapshots stays, without the history that was
+            // applied.
             if *next.key() <= number {
                 next.remove();
             }

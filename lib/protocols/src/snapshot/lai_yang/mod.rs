@@ -11,25 +11,23 @@
 //! Lai and Yang 1987 ("On distributed snapshots").
 //!
 //! 1. Every process is white at first, and turns red when it records its state. Any process may
-//!    begin.
-//! 2. A message has the colour that its sender had when it sent it.
-//! 3. A process that gets a red message while it is white records its state before it processes the
-//!    message.
-//! 4. A white process keeps the history of its channels: all messages that it has sent and
-//!    received. It reports the history with its state. The state of a channel is what its sender
-//!    has sent white, less what its receiver has received white.
+//! begin. 2. A message has the colour that its sender had when it sent it. 3. A process that gets a
+//! red message while it is white records its state before it processes the message. 4. A white
+//! process keeps the history of its channels: all messages that it has sent and received. It
+//! reports the history with its state to the *collector*, one process that all know. The state of a
+//! channel is what its sender has sent white, less what its receiver has received white.
 //!
 //! Colours are numbers here, so that one snapshot can follow another: a message with a higher
 //! number than the receiver's is red for it. A history goes back to the process's last report,
-//! because the collector keeps what was in transit then. An initiator sends an empty red message to
-//! all others. Otherwise a process that receives no messages would stay white, and the snapshot
-//! would never be complete.
+//! because the collector keeps what was in transit then. An initiator sends an empty red message,
+//! the *announcement*, to all others. Otherwise a process that receives no messages would stay
+//! white, and the snapshot would never be complete.
 //!
 //! # What is guaranteed
 //!
-//! The same as with markers: the global state is a consistent cut with the right channel states, so
-//! the system could have been in it. The application is neither stopped nor changed. The checks are
-//! the same too: `chandy_lamport/invariants.rs`.
+//! As with markers, the global state is a consistent cut with the right channel states, so the
+//! system could have been in it. The application is neither stopped nor changed. The checks are the
+//! same too: `chandy_lamport/invariants.rs`.
 //!
 //! # What is assumed
 //!
@@ -96,7 +94,8 @@ pub struct LaiYang<M: Recordable> {
     history: History<M::Message>,
     /// The collector's state, which is empty at other processes.
     collection: Collection<M::State, M::Message>,
-    /// At most [`COLLECTIONS_MAX`], and none except at the collector.
+    /// The clients that wait for snapshots: at most [`COLLECTIONS_MAX`], and none except at the
+    /// collector.
     clients: Vec<Client>,
 }
 
@@ -165,7 +164,8 @@ impl<M: Recordable> LaiYang<M> {
         };
         self.colour = colour;
 
-        // The limit matters only if a peer sends a false colour.
+        // Each snapshot gets an event. The limit keeps a false, huge colour from causing billions
+        // of them.
         let sequences = report.first.max(colour.saturating_sub(COLLECTIONS_MAX as u64))..=colour;
         for sequence in sequences {
             fx.emit(Event::Recorded(self.id(sequence)));
@@ -212,6 +212,7 @@ impl<M: Recordable> LaiYang<M> {
                 self.clients.push(Client { snapshot: self.colour + 1, request: id });
                 self.begin(fx);
             }
+            // Only the collector gets the result, so any other node just begins the snapshot.
             Command::Snapshot => {
                 self.begin(fx);
                 fx.reply(id, Reply::Joined);

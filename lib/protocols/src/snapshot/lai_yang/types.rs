@@ -1,4 +1,7 @@
 //! The messages between nodes.
+//!
+//! For each snapshot, a process is *white* until it has recorded its state, and *red* from then on.
+//! A message has the colour that its sender had.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -126,11 +126,14 @@ pub struct Detector<M: Recordable, P> {
     watch: Watch<P>,
 }
 
+/// The search for the property. It is also the [`Scope`] through which the effects of the snapshots
+/// pass, so it sees each completed snapshot.
 #[derive(Clone, Debug, Hash)]
 struct Watch<P> {
     property: P,
     /// The interval between this node's snapshots; `None` if it takes none.
     period: Option<Duration>,
+    /// The first snapshot in which the property held.
     detected: Option<SnapshotId>,
 }
 
@@ -157,6 +160,7 @@ impl<M: Recordable, P: StableProperty<M>> Detector<M, P> {
         self.watch.detected
     }
 
+    /// Runs `act` on the inner machine, and passes its effects through the watch.
     fn with_snapshots(
         &mut self,
         fx: &mut Effects<'_, Self>,

@@ -104,6 +104,7 @@ impl Activity for Account {
 pub struct Transfers {
     config: Config,
     balance: u64,
+    /// The transfers still to make, as in [`Config::tasks`].
     tasks: Vec<u32>,
 }
 
@@ -131,6 +132,7 @@ impl Transfers {
     }
 
     fn make_transfer(&mut self, fx: &mut Effects<'_, Self>) {
+        // `task` says how often the task may still be handed on. At 0 the transfer carries none.
         let Some(task) = self.tasks.pop() else { return };
         let index = fx.choose("receiver", self.config.peers.len() as u32);
         let share = u64::from(fx.choose("percent", 101));
@@ -159,8 +161,10 @@ impl Machine for Transfers {
     type Message = Transfer;
     type Timer = ();
     type Command = Pay;
+    /// The balance after the payment.
     type Reply = u64;
     type Event = Never;
+    /// The balance after a logged transfer. It is never read back.
     type Write = u64;
     type Job = Never;
     type Done = Never;
@@ -175,6 +179,7 @@ impl Machine for Transfers {
                 self.balance = self.balance.saturating_add(amount);
                 if let Some(task) = task {
                     self.tasks.push(task);
+                    // The node was passive, so no timer is running.
                     if self.tasks.len() == 1 {
                         self.arm_next_transfer(fx);
                     }

@@ -5,10 +5,10 @@ use core::time::Duration;
 use crate::time_sync::cristian::offset;
 use crate::time_sync::ntp::Offset;
 
-/// The average of the clocks that agree (Gusella and Zatti 1989): of the largest group that do not
-/// differ by more than `gamma` from each other. `differences` are those to the master's clock, its
-/// own zero among them. Of several groups that are equally large the master's own counts, so that
-/// clocks that all disagree are set by the master's.
+/// The average of the clocks that agree (Gusella and Zatti 1989): the largest group of clocks that
+/// do not differ by more than `gamma` from each other. `differences` says how far each clock is
+/// ahead of the master's, and includes the master's own zero. Among groups of equal size the
+/// master's wins, so if all clocks disagree they are set by the master's.
 ///
 /// ```
 /// use std::time::Duration;
@@ -21,6 +21,7 @@ use crate::time_sync::ntp::Offset;
 pub fn fault_tolerant_average(differences: &[Offset], gamma: Duration) -> Offset {
     let mut sorted = differences.to_vec();
     sorted.sort_unstable();
+    // For each clock, the group of those that are ahead of it by at most `gamma`.
     let agreeing = sorted.iter().enumerate().map(|(first, lowest)| {
         let end = sorted.partition_point(|difference| *difference <= *lowest + offset(gamma));
         &sorted[first..end]

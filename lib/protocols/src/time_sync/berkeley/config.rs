@@ -1,4 +1,4 @@
-//! The parameters of a group.
+//! The parameters of a group of clocks, with the paper's symbols in brackets.
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -18,7 +18,8 @@ pub const fn messages_per_election(members: u64) -> u64 {
 
 /// How far two clocks of a group can be apart once their corrections are made. A difference is
 /// measured with an error of up to half the longest round trip less the shortest delay, ε, and each
-/// clock drifts by up to ρ until the next round is over: `2ε + 2ρ (T + round trip)`.
+/// clock drifts by up to ρ until the next round is over: `2ε + 2ρ (T + round trip)`, where T is the
+/// interval between rounds.
 pub fn precision(config: &Config) -> Duration {
     let error = (config.round_trip_max / 2).saturating_sub(config.delay_min);
     let lasts = config.interval.saturating_add(config.round_trip_max);

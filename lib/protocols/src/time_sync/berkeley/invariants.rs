@@ -14,14 +14,15 @@ use crate::time_sync::ntp::Offset;
 pub struct Corrected {
     /// Its node.
     pub node: NodeId,
-    /// The round.
+    /// The round that last corrected it, and the error of that measurement.
     pub agreement: Agreement,
     /// How far it is ahead of true time, once the correction is made.
     pub ahead: Offset,
 }
 
 /// Two clocks that were corrected in the same round differ by at most the errors with which the
-/// master measured them (Gusella and Zatti 1989), and by the drift since the round began.
+/// master measured them (Gusella and Zatti 1989), and by the `drift` since the round began. Clocks
+/// of different rounds always pass.
 ///
 /// # Errors
 /// A sentence with the difference and the bound.

@@ -30,8 +30,8 @@
 //! Two clocks that are corrected in the same round differ by at most the errors of both
 //! measurements, half the round trip each less the shortest delay, and by their drift since
 //! ([`precision`], [`invariants::agree`]). As long as the clocks of more than half of the members
-//! agree within γ, the others have no influence. Nothing is promised about true time: the group
-//! drifts together.
+//! agree within γ, the others cannot move the average further than 2γ from any of them. Nothing is
+//! promised about true time: the group drifts together.
 //!
 //! # What is assumed
 //!
@@ -90,7 +90,8 @@ pub use cost::{messages_per_election, messages_per_round, precision};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// A larger correction is made at once: at the pace of the gradual ones it would take days.
+/// The largest gradual correction. A larger one is made at once, because a gradual one takes 200
+/// times as long as its size.
 pub const GRADUAL_MAX: Duration = Duration::from_secs(1);
 
 /// A message between members.
@@ -107,7 +108,7 @@ pub enum Message {
         round: u64,
         /// The time on the sender's clock once its last correction is made.
         time: Timestamp,
-        /// Changes with every correction.
+        /// The version of the sender's clock, which changes with every correction.
         version: u64,
     },
     /// The master corrects a clock (rule 3).
@@ -116,9 +117,10 @@ pub enum Message {
         round: u64,
         /// The correction.
         by: Offset,
-        /// The error with which the master has measured that.
+        /// The error with which the master has measured the clock.
         error: Duration,
-        /// The version that was measured.
+        /// The version of the clock that was measured. A clock that has another one by now ignores
+        /// the correction.
         version: u64,
     },
     /// The sender stands for election (rule 5).
@@ -127,7 +129,7 @@ pub enum Message {
     Accept,
     /// The sender has accepted another candidate, or is one itself.
     Refuse,
-    /// The sender is the master.
+    /// The sender is the master, so the receiver must stop being a candidate or a master.
     Quit,
 }
 
@@ -136,7 +138,7 @@ pub enum Message {
 pub enum Timer {
     /// The master begins a round.
     Round,
-    /// The answers of the round are in.
+    /// The time for the answers of the round is over.
     Average,
     /// No message of a master has arrived.
     Election,
@@ -175,7 +177,7 @@ pub struct Agreement {
     pub master: NodeId,
     /// Identifies its round.
     pub round: u64,
-    /// The error with which the master measured this clock. It knows its own exactly.
+    /// The error with which the master measured this clock. It is zero for the master's own.
     pub error: Duration,
 }
 
@@ -183,6 +185,7 @@ pub struct Agreement {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Round {
     number: u64,
+    /// When the master sent its questions.
     began: Mono,
     measured: BTreeMap<NodeId, Measured>,
 }
@@ -215,8 +218,8 @@ pub struct Berkeley {
     accepted: Option<Accepted>,
     /// The master's round under way.
     round: Option<Round>,
-    /// Changes with every correction: one that was computed for an earlier version, or for an
-    /// earlier life of the node, must not be made.
+    /// The version of the clock, which is random at the start and changes with every correction. A
+    /// correction that was computed for another version, or in an earlier life, must not be made.
     version: u64,
     agreement: Option<Agreement>,
     /// The time of the last step.
@@ -271,7 +274,8 @@ impl Berkeley {
         self.clock.read(self.seen)
     }
 
-    /// The time on its clock at that step, with all corrections made.
+    /// The time that its clock would show at the last step if all gradual corrections were
+    /// complete.
     pub fn settled(&self) -> Timestamp {
         self.clock.settled(self.seen)
     }
@@ -282,7 +286,7 @@ impl Berkeley {
         }
     }
 
-    /// Waits for a master, as a member.
+    /// Becomes or stays an ordinary member, and restarts the election timeout.
     fn wait(&mut self, fx: &mut Fx) {
         if self.role == Role::Master {
             fx.emit(Event::Quit);
@@ -317,6 +321,7 @@ impl Berkeley {
         fx.arm(Timer::Round, self.config.interval..=self.config.interval);
     }
 
+    /// Computes from a member's answer how far its clock is ahead of the master's (rule 1).
     fn on_clock(&mut self, from: NodeId, message: Message, cx: &Context<'_>, fx: &mut Fx) {
         let Message::Clock { round: number, time, version } = message else { return };
         let round = match &mut self.round {
@@ -330,7 +335,8 @@ impl Berkeley {
         let Config { delay_min, drift_ppb, .. } = self.config;
         let read = estimate(time, cx.now.since(round.began), delay_min, drift_ppb);
         let difference = read.time - self.clock.settled(cx.now);
-        // If the network repeats the answer, the first was the better one.
+        // If the network repeats the answer, the first copy counts, because its round trip was
+        // shorter.
         round.measured.entry(from).or_insert(Measured { difference, error: read.error, version });
     }
 
@@ -367,7 +373,7 @@ impl Berkeley {
 
     /// Returns the answer to a candidate (rule 5).
     fn on_candidate(&mut self, from: NodeId, cx: &Context<'_>, fx: &mut Fx) -> Message {
-        // A candidate that was accepted is the master soon, or never.
+        // An accepted candidate becomes the master soon or never, so the promise to it expires.
         let soon = self.config.round_trip_max * 2;
         let is_promised = |Accepted { candidate, at }| candidate != from && cx.now.since(at) <= soon;
         match self.role {

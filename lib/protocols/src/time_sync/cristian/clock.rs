@@ -20,8 +20,9 @@ pub struct AdjustableClock {
     epoch: Timestamp,
     /// How far the clock is ahead of the hardware time once all corrections are made.
     correction: Offset,
-    /// The part that was not made yet when the last correction began, and when that was.
+    /// The amount by which the clock had to be corrected when the last correction began.
     rest: Offset,
+    /// When the last correction began.
     since: Mono,
 }
 
@@ -61,7 +62,7 @@ impl AdjustableClock {
         self.since = now;
     }
 
-    /// Begins to correct the clock, so that it gets to where one that shows `time` now will be.
+    /// Begins a gradual correction towards a clock that shows `time` at this moment.
     pub fn adjust(&mut self, now: Mono, time: Timestamp) {
         self.rest = time - self.read(now);
         self.since = now;

@@ -14,9 +14,9 @@ pub struct Config {
     pub drift_ppb: u32,
     /// A reading with a larger error is discarded (`ε`).
     pub error_max: Duration,
-    /// Between two readings the client's clock may be so far from the server's (`ms`).
+    /// The furthest that the client's clock may be from the server's between two readings (`ms`).
     pub deviation_max: Duration,
-    /// So many attempts can fail before the server counts as lost (`k`).
+    /// The number of failed attempts in a row after which the server counts as lost (`k`).
     pub attempts_max: u32,
     /// The time between two attempts (`W`).
     pub attempt_interval: Duration,
@@ -58,18 +58,19 @@ impl Config {
         ])
     }
 
-    /// The longest round trip whose reading is good enough (`2U`): twice the error and the shortest
-    /// delay, but for drift.
+    /// The longest round trip whose reading is good enough (`2U`): twice the sum of `error_max` and
+    /// `delay_min`, less the drift in that time.
     pub fn round_trip_max(&self) -> Duration {
         let bound = self.error_max.saturating_add(self.delay_min).saturating_mul(2);
         bound.saturating_sub(drift(bound, self.drift_ppb.saturating_mul(2)))
     }
 
-    /// When the next reading begins after one with this error (`DNA`): so early that the clock
-    /// stays within the deviation even if only the last attempt succeeds.
+    /// The delay from a reading with this error to the next attempt (`DNA`). It is so short that
+    /// the clock stays within the deviation even if only the last attempt succeeds.
     pub fn reading_interval(&self, error: Duration) -> Duration {
         // Both clocks drift, so the error grows at twice the rate.
         let rate = u128::from(self.drift_ppb.max(1)) * 2;
+        // The time in which the error grows to `deviation_max`.
         let allowed = self.deviation_max.saturating_sub(error).as_nanos() * 1_000_000_000 / rate;
         let allowed = Duration::from_nanos(u64::try_from(allowed).unwrap_or(u64::MAX));
         let attempts = self.attempt_interval.saturating_mul(self.attempts_max);

@@ -25,6 +25,7 @@ impl Describe for Cristian {
             "error" => config.error_max = parse(value)?,
             "deviation" => config.deviation_max = parse(value)?,
             "attempts" => config.attempts_max = parse(value)?,
+            // The option is in parts per million.
             "drift" => config.drift_ppb = parse::<u32>(value)?.saturating_mul(1_000),
             _ => return Err(TextError::Unknown),
         }

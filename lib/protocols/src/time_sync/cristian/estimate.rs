@@ -18,7 +18,8 @@ pub struct Estimate {
 /// here between question and answer, a message takes at least `delay_min`, and both clocks drift by
 /// at most `drift_ppb`, in parts per billion.
 ///
-/// With 2D for the round trip, the other clock now shows a time between these two:
+/// With T for the answer, 2D for the round trip, `min` for the shortest delay and ρ for the drift,
+/// the other clock now shows a time between these two:
 ///
 /// ```text
 /// T + min (1 - ρ)    and    T + 2D (1 + 2ρ) - min (1 + ρ)
@@ -26,17 +27,19 @@ pub struct Estimate {
 ///
 /// The middle is the best guess. It is wrong by at most `D (1 + 2ρ) - min`.
 pub fn estimate(answer: Timestamp, round_trip: Duration, delay_min: Duration, drift_ppb: u32) -> Estimate {
+    // The least and the most that the other clock can have advanced since it showed `answer`.
     let least = delay_min.saturating_sub(drift(delay_min, drift_ppb));
     let most = round_trip
         .saturating_add(drift(round_trip, drift_ppb.saturating_mul(2)))
         .saturating_sub(delay_min)
         .saturating_sub(drift(delay_min, drift_ppb));
-    // A round trip of less than two shortest delays contradicts the configuration.
+    // This saturates only if the round trip is less than two shortest delays, which contradicts the
+    // configuration.
     let error = most.saturating_sub(least) / 2;
     Estimate { time: answer + offset(least.saturating_add(error)), error: error + ROUNDING }
 }
 
-/// Halves and drifts are cut to whole nanoseconds.
+/// An allowance in the error, because halves and drifts are rounded to whole nanoseconds.
 const ROUNDING: Duration = Duration::from_nanos(2);
 
 /// How much a clock can gain or lose in `time`, if it drifts by at most `ppb` parts per billion.

@@ -118,7 +118,8 @@ pub enum Timer {
 pub enum Event {
     /// A reading was good enough, for the first time or after rapport was lost.
     Rapport,
-    /// No attempt succeeds any more, and the error grows.
+    /// [`Config::attempts_max`] attempts in a row have failed, so rapport is lost and the error
+    /// grows.
     Lost,
     /// The clock was set by this offset, because it never was before, or because the reading
     /// contradicts the one before.
@@ -154,6 +155,7 @@ pub struct Cristian {
     asked: Option<Asked>,
     /// Attempts since the last success.
     attempts: u32,
+    /// `None` until the first reading succeeds.
     success: Option<Success>,
     is_in_rapport: bool,
     seen: LastStep,
@@ -199,7 +201,7 @@ impl Cristian {
         self
     }
 
-    /// Whether the last reading was in time.
+    /// Whether a reading has succeeded, and no more than the allowed attempts have failed since.
     pub fn is_in_rapport(&self) -> bool {
         self.is_in_rapport
     }
@@ -221,6 +223,7 @@ impl Cristian {
         // While a correction is being made, the clock is between its old course and the new one.
         let is_corrected = self.clock.pending(now) == Offset::ZERO;
         let error = if is_corrected { success.error } else { success.error.max(success.before) };
+        // Both clocks drift, so the error grows at twice the rate.
         error.saturating_add(drift(now.since(success.at), self.config.drift_ppb.saturating_mul(2)))
     }
 
@@ -262,7 +265,8 @@ impl Cristian {
         let error = read.error.saturating_add(server_error);
         let before = self.success.map(|success| self.error(&success, cx.now));
         let off = read.time - self.clock.read(cx.now);
-        // Two readings can both be right only if they overlap.
+        // If the error bounds of the clock and of the new reading do not overlap, one of them is
+        // wrong. The clock is then set at once, as at the first reading.
         if before.is_some_and(|before| off.magnitude() <= before.saturating_add(error)) {
             self.clock.adjust(cx.now, read.time);
         } else {

@@ -1,4 +1,8 @@
 //! A client's knowledge of one server.
+//!
+//! Each answer becomes a sample in the server's clock filter, which picks the best of the last
+//! eight. `hardware` and `now` are *hardware times*, read from a clock that is never adjusted.
+//! `poll` is the poll interval, as an exponent of 2 in seconds.
 
 use synod_machine::NodeId;
 
@@ -17,8 +21,10 @@ pub struct Association {
     reach: u8,
     asked: Option<Asked>,
     filter: ClockFilter,
+    /// The last output of the filter that was accepted.
     filtered: Option<Filtered>,
     stratum: u8,
+    /// The server that this server follows, by its last answer.
     reference: Option<NodeId>,
     /// Remaining requests of the initial burst.
     burst: u32,
@@ -59,7 +65,8 @@ impl Association {
         self.filtered.as_ref()
     }
 
-    /// Records a request. Returns whether the server has become unreachable by it.
+    /// Records a request whose `transmit` time is `carries`. Returns whether the server has just
+    /// become unreachable.
     pub(super) fn on_request(&mut self, carries: Timestamp, hardware: Timestamp) -> bool {
         let was_reachable = self.is_reachable();
         self.reach <<= 1;
@@ -110,6 +117,7 @@ impl Association {
             destination: hardware,
         };
         let delay = exchange.delay().seconds().max(config.resolution());
+        // The error from reading the two clocks, each with its own resolution.
         let readings = power_of_two(packet.precision.clamp(-32, 0)) + config.resolution();
         let dispersion = readings + oscillator.error((hardware - left).seconds());
         self.filter.add(Sample {
@@ -123,7 +131,8 @@ impl Association {
         Ok(self.update_filtered(hardware, oscillator, config, poll))
     }
 
-    /// Uses the filter's output only once, and only if it is newer than the last and not a spike.
+    /// Accepts the filter's output if it is newer than the last one and not a spike. Returns
+    /// whether it did.
     fn update_filtered(&mut self, now: Timestamp, oscillator: Oscillator, config: &Config, poll: i8) -> bool {
         let Some(new) = self.filter.output(now, oscillator, config) else { return false };
         let is_new = self.filtered.is_none_or(|last| {
@@ -148,6 +157,8 @@ impl Association {
     /// The server as a candidate, if it can be followed. It must be reachable, synchronized and
     /// near enough to its reference clock. It must follow neither this node, which would be a loop,
     /// nor the server that this node follows, which would be no second opinion (section 11.1).
+    /// `node` is this server, and `correction` is how many seconds the adjusted clock is ahead of
+    /// the hardware time.
     pub(super) fn candidate(
         &self,
         node: NodeId,

@@ -2,12 +2,14 @@
 //!
 //! A machine gets its node's monotonic time and cannot set any clock. So it has its own clock as a
 //! value: the hardware time (the wall clock at the start of the process, plus the monotonic time
-//! since) and a *correction*. The correction changes by a frequency, by an exponentially decaying
-//! slew, and by steps. It is computed on demand, without ticks.
+//! since) and a *correction*. The correction changes by a frequency, by a *slew*, which adds an
+//! offset gradually with an exponential decay, and by *steps*, which add one at once. It is
+//! computed on demand, without ticks.
 //!
 //! Samples from servers are stored relative to the hardware time, which is never adjusted. So they
-//! stay comparable through slews and steps. The error from their age is known: the learned
-//! frequency of the oscillator, which is wrong by at most the highest drift.
+//! stay comparable through slews and steps. An old sample is brought up to date with the learned
+//! frequency of the oscillator. That is wrong by at most the highest drift, which bounds the error
+//! from the sample's age.
 
 use super::{Offset, Timestamp};
 
@@ -73,6 +75,7 @@ impl SoftwareClock {
         self.frequency = frequency;
     }
 
+    /// Moves `since` up to `hardware`, so that a following change affects only later times.
     fn apply_elapsed(&mut self, hardware: Timestamp) {
         // Both are computed from the old fields, before any of them changes.
         let correction = self.correction(hardware);
@@ -86,6 +89,7 @@ impl SoftwareClock {
         (hardware - self.since).seconds().max(0.0)
     }
 
+    /// The share of the slew that is still to be made `elapsed` seconds after `since`.
     fn left(&self, elapsed: f64) -> f64 {
         if self.pending == 0.0 { 0.0 } else { libm::exp(-elapsed / self.time_constant) }
     }

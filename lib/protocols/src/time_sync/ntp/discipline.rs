@@ -1,9 +1,14 @@
 //! The clock discipline: it adjusts the clock by the measured offsets (RFC 5905, section 11.3).
 //!
-//! Small offsets are slewed. They also show the frequency error of the oscillator: with short poll
-//! intervals from the phase (phase-locked loop, PLL), with long ones from the change of the offset
-//! (frequency-locked loop, FLL). Large offsets are first treated as a spike. The clock is stepped
-//! only if they last.
+//! Small offsets are *slewed*, that is, corrected gradually. They also show the frequency error of
+//! the oscillator: with short poll intervals from the phase (phase-locked loop, PLL), with long
+//! ones from the change of the offset (frequency-locked loop, FLL). Large offsets are first treated
+//! as a spike. The clock is *stepped*, that is, set at once, only if they last for
+//! [`Config::stepout`].
+//!
+//! `offset` is how far the servers are ahead of the adjusted clock, and `hardware_offset` how far
+//! they are ahead of the hardware time, which is never adjusted. `since` is the time since the last
+//! update. All are in seconds. Names in capitals are the RFC's, and "the appendix" is its code.
 
 use synod_estimators::ntp::{Config, STAGES, Timestamp, power_of_two};
 
@@ -53,9 +58,9 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Discipline {
     mode: Mode,
-    /// At the last update that was not ignored.
+    /// The measurement of the last update that was not ignored.
     last: Measurement,
-    /// At the beginning of the frequency measurement.
+    /// The measurement from which the mode `Measuring` computes the frequency.
     base: Measurement,
     jitter: f64,
     wander: f64,
@@ -95,12 +100,12 @@ impl Discipline {
         self.poll
     }
 
-    /// The jitter of the clock, in seconds.
+    /// The jitter of the clock: the average unexpected part of an offset, in seconds.
     pub fn jitter(&self) -> f64 {
         self.jitter
     }
 
-    /// The wander of the frequency, in seconds per second.
+    /// The wander of the frequency: its average change in an update, in seconds per second.
     pub fn wander(&self) -> f64 {
         self.wander
     }
@@ -132,6 +137,7 @@ impl Discipline {
         outcome
     }
 
+    /// Ignores an offset above the step threshold, or steps the clock by it.
     fn on_large_offset(
         &mut self,
         offset: f64,
@@ -163,6 +169,7 @@ impl Discipline {
         Outcome::Stepped(offset)
     }
 
+    /// Slews the clock by an offset, and learns the frequency from it as the mode allows.
     fn on_small_offset(
         &mut self,
         offset: f64,
@@ -172,7 +179,8 @@ impl Discipline {
         clock: &mut SoftwareClock,
         config: &Config,
     ) {
-        // The rest of the current slew is expected, and no jitter.
+        // The part of the offset that the current slew has yet to correct is expected. Only the
+        // rest counts as jitter.
         let surprise = offset - clock.pending(now);
         self.jitter = average(self.jitter, surprise.abs().max(config.resolution()));
 
@@ -207,6 +215,7 @@ impl Discipline {
         let poll = power_of_two(self.poll);
         let allan = config.allan.as_secs_f64();
         let mut change = 0.0;
+        // The FLL takes part only at long poll intervals. The PLL's term below always does.
         if poll > allan / 2.0 {
             let gain = (FLL_GAIN - f64::from(self.poll)).max(AVERAGE);
             change += surprise / (since.max(allan) * gain);

@@ -11,16 +11,18 @@
 //!
 //! # The rules, and where they are
 //!
-//! - **Four timestamps** give offset and delay: `θ = ((T2 - T1) + (T3 - T4)) / 2`, `δ = (T4 - T1) -
-//!   (T3 - T2)` (section 8): [`Exchange`].
+//! - **Four timestamps** give offset and delay: `θ = ((T2 - T1) + (T3 - T4)) / 2`,
+//!   `δ = (T4 - T1) - (T3 - T2)` (section 8): [`Exchange`]. The request leaves at T1 and arrives at
+//!   T2, and the answer leaves at T3 and arrives at T4.
 //! - **Of a server's last eight samples the one with the lowest delay is used**, and spikes are
 //!   ignored (section 10): [`ClockFilter`].
 //! - **Only servers that a majority agrees with are used**: intersection after Marzullo,
 //!   clustering, combining (section 11.2): `selection.rs`.
 //! - **The stated error comes from the interval that a majority supports**, not from the server
 //!   that is followed: `selection.rs`.
-//! - **Small offsets are slewed, large ones that last are stepped**, and the frequency is learned
-//!   from both (section 11.3): `discipline.rs`. The adjusted clock itself is in `clock.rs`.
+//! - **Small offsets are slewed** (corrected gradually), **large ones that last are stepped**
+//!   (corrected at once), and the frequency is learned from both (section 11.3): `discipline.rs`.
+//!   The adjusted clock itself is in `clock.rs`.
 //! - **Strata**: a server with a reference clock has stratum 1, and a node that follows stratum s
 //!   has s + 1. At 16 a node is unsynchronized. A node follows neither a server that follows it,
 //!   nor one that follows the same server as itself (section 11.1): `association.rs`.
@@ -61,15 +63,17 @@
 //!
 //! # Where this differs from the RFC, and why
 //!
-//! - *Samples are stored relative to the hardware time*, which is never adjusted, instead of the
-//!   adjusted clock. So they stay valid through slews and steps, and none are discarded after a
-//!   step. Their age adds only the drift of the oscillator, corrected by the learned frequency.
+//! - *Samples are stored relative to the hardware time* instead of the adjusted clock. The hardware
+//!   time is the wall clock at the start plus the monotonic time since, and is never adjusted. So
+//!   they stay valid through slews and steps, and none are discarded after a step. Their age adds
+//!   only the drift of the oscillator, corrected by the learned frequency.
 //! - *The first offset is slewed at once*, while the frequency is being measured. Because
 //!   measurements use the hardware time, the two do not interfere.
 //! - *An offset changes the frequency for as long as it lasted*, up to eight poll intervals instead
 //!   of one, because only a new best sample makes an update.
-//! - *The first selection waits until the initial bursts are over.* Otherwise the first server that
-//!   answers well enough would be alone, and need not agree with any other.
+//! - *The first selection waits until the initial bursts are over*, the first few requests to each
+//!   server, which follow each other quickly. Otherwise the first server that answers well enough
+//!   would be alone, and need not agree with any other.
 //! - *Slews are computed by formulas*, not by a correction every second.
 //! - *Root delay and root dispersion belong to their sample*, because an old sample's server may
 //!   have been less accurate than it is now.
@@ -151,6 +155,7 @@ pub struct Ntp {
     config: Config,
     /// Whether the node's wall clock is a reference clock: stratum 1.
     is_primary: bool,
+    /// The state of each server that it asks.
     associations: BTreeMap<NodeId, Association>,
     /// The offset that is added to the wall clock at the start.
     initial: Offset,
@@ -166,13 +171,16 @@ pub struct Ntp {
     saved: Option<i32>,
 }
 
-/// The state that it sends to other nodes (the system variables of section 11.1).
+/// The result of the last update of the clock, from which the node's packets are made (the system
+/// variables of section 11.1).
 #[derive(Clone, Debug, Default, PartialEq)]
 struct System {
+    /// The server of the last update. It stays when the majority is lost.
     follows: Option<NodeId>,
     stratum: u8,
+    /// The round trip to the reference clock, in seconds.
     root_delay: f64,
-    /// The range of true time minus hardware time.
+    /// The range of true time minus hardware time, at the time `updated`.
     ahead: Bounds,
     /// The hardware time of the last update.
     updated: Timestamp,
@@ -237,13 +245,15 @@ impl Ntp {
         self
     }
 
-    /// Suits a clock that only this node's clients read, and that may be wrong by any amount.
+    /// Changes the rules for a clock that only this node's clients read, and that may be wrong by
+    /// any amount at the start.
     ///
     /// - The first offset is stepped, whatever its size, as soon as most of the servers that answer
     ///   have ended their bursts and agree.
-    /// - Servers agree by the rule of [`selection::overlapping`], and the successor of a server is
-    ///   followed at once.
-    /// - An offset that contradicts the stated error is no spike, and gives [`Event::Panicked`].
+    /// - Servers agree by the rule of [`selection::overlapping`], and a server that replaces the
+    ///   followed one is used at once, without waiting for a new sample.
+    /// - A large offset that contradicts the stated error is reported as [`Event::Panicked`],
+    ///   instead of being ignored silently as a spike.
     #[must_use]
     pub fn for_own_clock(mut self) -> Self {
         self.has_own_clock = true;
@@ -329,6 +339,8 @@ impl Ntp {
         self.clock = SoftwareClock::new(wall, f64::from(known.clamp(-most, most)) * 1e-9);
         self.discipline = Discipline::new(!saved.is_empty(), wall, &self.config);
 
+        // The first request to each server goes out at a random time within one interval of a
+        // burst.
         let spread = Duration::from_secs_f64(power_of_two(self.config.min_poll.min(1)));
         for server in self.associations.keys() {
             fx.arm(Timer::Poll(*server), Duration::ZERO..=spread);
@@ -376,6 +388,7 @@ impl Ntp {
         let exponent = if is_in_burst { shortest } else { self.discipline.poll() };
         let interval = Duration::from_secs_f64(power_of_two(exponent));
         fx.arm(Timer::Poll(server), interval * 15 / 16..=interval * 17 / 16);
+        // The server has become unreachable, which may change the majority.
         if is_lost {
             self.select(hardware, false, fx);
         }
@@ -384,6 +397,8 @@ impl Ntp {
     fn receive(&mut self, from: NodeId, packet: &Packet, cx: &Context<'_>, fx: &mut Fx) {
         match packet.mode {
             types::Mode::Client => {
+                // The answer is sent in the same step, so both of the server's timestamps are
+                // equal.
                 let now = self.packet(types::Mode::Server, cx);
                 fx.send(from, Packet { origin: packet.transmit, receive: now.transmit, ..now });
             }
@@ -412,7 +427,8 @@ impl Ntp {
         }
     }
 
-    /// Selects the servers to use, and adjusts the clock if there is a new sample.
+    /// Selects the servers to use. It adjusts the clock if `is_new` says that a server has a new
+    /// best sample, and the followed server has one since the last update.
     fn select(&mut self, hardware: Timestamp, is_new: bool, fx: &mut Fx) {
         let is_first = self.system.stratum >= STRATUM_MAX;
         if is_first && self.waits_for_bursts() {
@@ -421,6 +437,7 @@ impl Ntp {
 
         let (survivors, correct) = self.survivors(hardware);
         let best = survivors.first().copied();
+        // The node keeps its server as long as that survives and no better stratum is first.
         let kept = survivors
             .iter()
             .find(|survivor| Some(survivor.node) == self.system.follows)
@@ -445,6 +462,7 @@ impl Ntp {
             self.adjust_clock(&survivors, &followed, correct, hardware, fx);
         }
 
+        // If the node has dropped its server, it is without one until an update from the successor.
         let has_majority = is_kept || self.system.follows == Some(followed.node);
         if self.system.has_majority && !has_majority {
             fx.emit(Event::Holdover);
@@ -460,11 +478,12 @@ impl Ntp {
         bursts > 0 && (!self.has_own_clock || 2 * bursts >= self.voters())
     }
 
+    /// Whether a node with its own clock has not yet made its first update, which is a step.
     fn is_waiting_for_step(&self) -> bool {
         self.has_own_clock && self.system.follows.is_none()
     }
 
-    /// The number of servers that give the time.
+    /// The number of servers that are reachable and synchronized.
     fn voters(&self) -> usize {
         let servers = self.associations.values();
         servers.filter(|server| server.is_reachable() && server.stratum() < STRATUM_MAX).count()
@@ -494,6 +513,7 @@ impl Ntp {
         }
 
         let select = if self.has_own_clock { overlapping } else { truechimers };
+        // The *truechimers* are the candidates that agree with a majority.
         let mut chimers = select(&candidates, self.config.distance_max.as_secs_f64());
         // The first server with enough samples would be a majority by itself.
         if self.is_waiting_for_step() && 2 * chimers.len() <= self.voters() {
@@ -502,6 +522,8 @@ impl Ntp {
         (cluster(chimers, self.config.survivors_min), Bounds::of_true_time(&candidates))
     }
 
+    /// Gives the combined offset to the discipline, and follows `followed` unless it is ignored.
+    /// `correct` is the range of the true time relative to the clock.
     fn adjust_clock(
         &mut self,
         survivors: &[Candidate],
@@ -514,7 +536,9 @@ impl Ntp {
         let combined = combine(survivors, followed);
         let mut config = self.config.clone();
         let error = self.error(hardware);
+        // The range that the servers support lies wholly outside the error that this node states.
         let is_contradicted = self.has_own_clock && (correct.least > error || correct.most < -error);
+        // These thresholds make the discipline step by any offset.
         if self.is_waiting_for_step() {
             config.step_threshold = Duration::ZERO;
             config.panic_threshold = Duration::MAX;

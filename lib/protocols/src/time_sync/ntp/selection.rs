@@ -3,9 +3,9 @@
 //!
 //! Each server claims an interval that contains the true time. The intervals of correct servers
 //! have a point in common; those of wrong ones need not. The largest set with a common point is
-//! considered correct if it is a majority: the *truechimers*. Clustering removes the servers that
-//! differ most from the others, as long as that reduces the error, and the offsets of the rest are
-//! averaged.
+//! considered correct if it is a majority: the *truechimers*. The others are *falsetickers*.
+//! Clustering removes the servers that differ most from the others, as long as that reduces the
+//! error, and the offsets of the rest, the *survivors*, are averaged.
 
 use alloc::vec::Vec;
 
@@ -47,8 +47,8 @@ fn sort(edges: &mut [Edge]) {
     edges.sort_by(|one, other| one.at.total_cmp(&other.at).then(one.kind.cmp(&other.kind)));
 }
 
-/// The interval that the highest number of intervals have in common, and their number (Marzullo
-/// 1984). If there are several, the first.
+/// The interval that the highest number of intervals have in common (Marzullo 1984), as
+/// `(low, high, number)`. If there are several, it is the first.
 pub fn marzullo(intervals: &[(f64, f64)]) -> Option<(f64, f64, usize)> {
     let mut edges = Vec::new();
     for (low, high) in intervals {
@@ -87,7 +87,7 @@ pub struct Intersection {
 /// The intersection algorithm. It finds the range from the lowest to the highest point that all but
 /// the falsetickers have in common, with no more midpoints outside than there are falsetickers.
 /// `None` without a majority. It allows as few falsetickers as possible. The test for success is
-/// the appendix's, low before high, but also accepts intervals that touch in one point.
+/// that of the RFC's appendix, low before high, but also accepts intervals that touch in one point.
 pub fn intersection(candidates: &[Candidate]) -> Option<Intersection> {
     let edges = edges(candidates);
     let count = candidates.len();
@@ -101,8 +101,8 @@ pub fn intersection(candidates: &[Candidate]) -> Option<Intersection> {
 }
 
 /// The range of the true time if more than half of the candidates are correct: from the lowest to
-/// the highest point that is in as many intervals. The intersection can be narrower and exclude the
-/// true time, because a slightly wrong server can agree with some correct ones.
+/// the highest point that is in a majority of the intervals. The intersection can be narrower and
+/// exclude the true time, because a slightly wrong server can agree with some correct ones.
 pub fn correctness(candidates: &[Candidate]) -> Option<(f64, f64)> {
     let Shared { low, high, .. } = shared(&edges(candidates), majority(candidates.len()))?;
     Some((low, high))
@@ -172,6 +172,8 @@ pub fn overlapping(candidates: &[Candidate], distance_max: f64) -> Vec<Candidate
     best_first(candidates.iter().filter(overlaps).copied().collect(), distance_max)
 }
 
+/// Sorts by stratum, then by distance. As in the RFC, one stratum weighs as much as `distance_max`,
+/// the limit on a candidate's distance in seconds.
 fn best_first(mut chimers: Vec<Candidate>, distance_max: f64) -> Vec<Candidate> {
     let metric = |server: &Candidate| distance_max * f64::from(server.stratum) + server.distance;
     chimers.sort_by(|one, other| metric(one).total_cmp(&metric(other)));

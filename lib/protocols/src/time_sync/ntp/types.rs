@@ -27,7 +27,7 @@ pub struct Packet {
     pub precision: i8,
     /// Round trip to the reference clock.
     pub root_delay: Duration,
-    /// Dispersion to the reference clock.
+    /// The sender's error beyond half of `root_delay`, from clock readings and drift on the path.
     pub root_dispersion: Duration,
     /// The server that the sender follows, to detect loops.
     pub reference: Option<NodeId>,
@@ -40,7 +40,7 @@ pub struct Packet {
 }
 
 impl Packet {
-    /// The name of its kind in diagrams and fault lines.
+    /// The name of its kind, in diagrams and in the faults of a scenario.
     pub fn name(&self) -> &'static str {
         synod_machine::Kinds::kind(self)
     }
@@ -93,7 +93,9 @@ pub enum Event {
     Holdover,
     /// The clock was stepped by this offset.
     Stepped(Offset),
-    /// The offset is above the panic threshold, and was ignored. An operator must check the clocks.
+    /// The offset was ignored, because it is above the panic threshold or, with
+    /// [`for_own_clock`](super::Ntp::for_own_clock), contradicts the stated error. An operator must
+    /// check the clocks.
     Panicked(Offset),
 }
 

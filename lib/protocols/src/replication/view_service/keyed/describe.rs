@@ -18,9 +18,10 @@ use super::*;
 pub struct Setup {
     /// The options of every node.
     pub config: Config,
-    /// Whether the server that commits a request answers it, as the tail does in the paper, also if
-    /// another one took it. The driver must then keep the ids of requests unique in the group, and
-    /// bring each reply to its client. The laboratory does so, and the runtime does not.
+    /// Whether the server that commits a request answers it, as the tail does in the paper on chain
+    /// replication, also if another one took it from the client. The driver must then keep the ids
+    /// of requests unique in the group, and bring each reply to its client. The laboratory does so,
+    /// and the runtime does not.
     pub replies_anywhere: bool,
 }
 
@@ -117,6 +118,7 @@ impl Describe for Node {
 }
 
 impl<K: Datum, V: Datum> Server<K, V> {
+    /// The server's letter in `ROLES`, or a dot while it has no place in its view.
     pub(crate) fn role_letter(&self) -> char {
         let Some(place) = self.place() else { return '·' };
         match (self.config.arrangement, place.upstream) {

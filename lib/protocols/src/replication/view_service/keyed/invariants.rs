@@ -11,11 +11,14 @@ use crate::BrokenInvariant;
 #[allow(deprecated)]
 pub use crate::released::view_node::update_propagation;
 
-/// All updates that were committed or acknowledged so far. No server keeps them for ever.
+/// All updates that were committed or acknowledged so far. The checker has to keep them, because
+/// servers drop old updates from their logs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct History {
+    /// The request whose update was committed at each position.
     committed: BTreeMap<Lsn, RequestId>,
-    /// Two at one position mean that one of them was lost.
+    /// The updates that were acknowledged to clients. Two at one position mean that one of them was
+    /// lost.
     acknowledged: BTreeSet<(Lsn, RequestId)>,
     /// The latest view in which a client was answered, and the server that answered.
     answered: Option<(u64, NodeId)>,
@@ -55,8 +58,8 @@ impl History {
         here.map(|(_, other)| *other).find(|other| *other != request)
     }
 
-    /// A server of that view has answered a client. No server of an earlier view may do so from
-    /// then on: only one server at a time acts for all (Budhiraja et al. 1993, property Pb1).
+    /// The server `node` has answered a client in `view`. No server of an earlier view may do so
+    /// from then on: only one server at a time acts for all (Budhiraja et al. 1993, property Pb1).
     ///
     /// # Errors
     /// `one primary`
@@ -105,6 +108,7 @@ pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
         let Some((above, upstream)) = servers.clone().find(|(other, _)| Some(*other) == upstream) else {
             continue;
         };
+        // The two logs can be compared only once both servers have taken their places in one view.
         if upstream.place().is_none() || upstream.view().number != server.view().number {
             continue;
         }
@@ -112,6 +116,7 @@ pub(crate) fn propagation<'a, K: Datum + 'a, V: Datum + 'a>(
         let last = server.log().last();
         let ours = server.log().get(last);
         let theirs = upstream.log().get(last);
+        // An update that a log has dropped after its commit cannot be compared.
         let differs = ours.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs);
         if last > upstream.log().last() || differs {
             let words = |update: Option<&Update<K, V>>| match update {

@@ -1,4 +1,8 @@
 //! The updates of a server in order, and the registers that follow from them.
+//!
+//! A *register* is a key with its value. An update is *pending* until it is committed, and then
+//! *retained* for a while, for servers that are behind. Sizes are in bytes, as [`Datum::weight`]
+//! counts them.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Datum, Lsn, STORE_BYTES_MAX, Update, View};
 use crate::data::{Key, Value};
 
-/// The most bytes of updates that are not committed, and of those that are kept after their commit.
+/// The limit on the bytes of the pending updates, and separately on those of the retained ones.
 const UPDATES_BYTES_MAX: usize = 512 << 10;
 
 /// A record in the log on disk.
@@ -43,13 +47,14 @@ pub struct Log<K = Key, V = Value> {
     committed: Lsn,
     /// The last committed updates and all later ones, without gaps.
     updates: BTreeMap<Lsn, Update<K, V>>,
-    /// The weights of the registers, of the committed updates above, and of the others.
+    /// The sizes of `registers`, of the retained updates and of the pending ones.
     register_bytes: usize,
     retained_bytes: usize,
     pending_bytes: usize,
 }
 
-// The weights follow from the rest, and must not change the fingerprints or texts of saved runs.
+// `Hash` and `Debug` leave out the three sizes. They follow from the other fields, and would change
+// the hashes and texts that saved runs of the simulator contain.
 impl<K: Hash, V: Hash> Hash for Log<K, V> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.registers, self.committed, &self.updates).hash(state);
@@ -79,7 +84,7 @@ impl<K: Datum, V: Datum> Update<K, V> {
 }
 
 impl<K: Datum, V: Datum> Log<K, V> {
-    /// A log that begins with these registers.
+    /// A log without updates, whose `registers` are the result of all updates up to `committed`.
     pub fn starting_at(committed: Lsn, registers: BTreeMap<K, V>) -> Self {
         let register_bytes = registers.iter().map(|(key, value)| key.weight() + value.weight()).sum();
         Log {
@@ -131,8 +136,8 @@ impl<K: Datum, V: Datum> Log<K, V> {
         Some(self.updates.range(lsn.next()..).map(|(_, update)| update.clone()).collect())
     }
 
-    /// Replaces everything after `after`, which is not committed, by these updates. Returns whether
-    /// they fit.
+    /// Replaces everything after `after` by these updates. Returns `false` and changes nothing if
+    /// that would replace a committed update or leave a gap.
     pub fn replace_after(&mut self, after: Lsn, updates: &[Update<K, V>]) -> bool {
         let expected = (after.0.saturating_add(1)..).map(Lsn);
         let fits = after >= self.committed
@@ -147,8 +152,9 @@ impl<K: Datum, V: Datum> Log<K, V> {
         fits
     }
 
-    /// Commits the updates up to `lsn`, and returns those that were not committed before. Of the
-    /// committed ones, up to `retained_max` stay in the log, and all after `needed`.
+    /// Commits the updates up to `lsn`, and returns those that were not committed before. The last
+    /// `retained_max` committed updates stay in the log, as far as their size allows. Those after
+    /// `needed` always stay, because a downstream server still lacks them.
     pub fn commit(&mut self, lsn: Lsn, needed: Lsn, retained_max: u64) -> Vec<Update<K, V>> {
         let lsn = lsn.min(self.last());
         if lsn <= self.committed {
@@ -180,20 +186,22 @@ impl<K: Datum, V: Datum> Log<K, V> {
         self.updates.values()
     }
 
-    /// The last update of a register that is not committed.
+    /// The last pending update of a register.
     pub(crate) fn pending_of(&self, key: &K) -> Option<&Update<K, V>> {
         let mut pending = self.updates.range(self.committed.next()..).rev().map(|(_, update)| update);
         pending.find(|update| update.key == *key)
     }
 
-    /// Whether the registers can take this value, whichever of the pending updates they take first.
+    /// Whether the registers stay within [`STORE_BYTES_MAX`] with this value. Each pending update
+    /// is counted as if it added a register.
     pub(super) fn has_room(&self, key: &K, value: &V) -> bool {
         let does_not_grow = self.registers.get(key).is_some_and(|old| old.weight() >= value.weight());
         let bytes = self.register_bytes + self.pending_bytes + key.weight() + value.weight();
         does_not_grow || bytes <= STORE_BYTES_MAX
     }
 
-    /// The weight of what a server lacks that knows everything up to `lsn`.
+    /// The size of a transfer to a server that has all updates up to `lsn`: the later updates, or
+    /// all data if the log has dropped some of them.
     pub(super) fn bytes_after(&self, lsn: Lsn) -> usize {
         match self.after(lsn) {
             Some(updates) => updates.iter().map(Update::weight).sum(),
@@ -206,7 +214,8 @@ impl<K: Datum, V: Datum> Log<K, V> {
         self.pending_bytes >= UPDATES_BYTES_MAX
     }
 
-    /// Whether it keeps too much for a server that is behind.
+    /// Whether the retained updates exceed their limit, which happens only if a downstream server
+    /// still lacks them.
     pub(super) fn retains_too_much(&self) -> bool {
         self.retained_bytes > UPDATES_BYTES_MAX
     }

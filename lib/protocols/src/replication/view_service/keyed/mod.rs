@@ -1,8 +1,9 @@
 //! Primary-backup and chain replication of [keys and values of bytes](crate::data).
 //!
 //! A checkpoint and a transfer each hold all data of a server, so the data is limited to
-//! [`STORE_BYTES_MAX`], and no message or write exceeds 8 MiB. The type parameters serve only the
-//! [machine with letters as keys](super::Node).
+//! [`STORE_BYTES_MAX`], and no message or write exceeds 8 MiB. The type parameters `K` and `V`
+//! exist only so that the deprecated [machine with letters as keys](super::Node) can share this
+//! code.
 
 mod describe;
 pub mod invariants;
@@ -49,6 +50,7 @@ impl Node {
         Node::with(me, config, false)
     }
 
+    /// See [`Setup::replies_anywhere`] for the last parameter.
     fn with(me: NodeId, config: Config, replies_anywhere: bool) -> Self {
         if me == config.service {
             Node::Service(Service::new(config))

@@ -1,4 +1,8 @@
 //! The view service: one node that decides which servers keep the data.
+//!
+//! It collects the servers' heartbeats. After each one, and on each tick, it begins a new view if a
+//! server has fallen silent, restarted or come back. Its answer to a heartbeat renews the server's
+//! lease.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,7 +16,7 @@ use super::{Command, Config, Datum, Fx, Lsn, Message, Node, Record, Reply, Tick,
 pub struct Service {
     config: Config,
     view: View,
-    /// The record of the view. The view is announced only once it is durable.
+    /// The write of `view`, which is announced only once it is durable.
     written: Ticket,
     heard: BTreeMap<NodeId, LastWord>,
 }
@@ -20,7 +24,9 @@ pub struct Service {
 /// The last heartbeat of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct LastWord {
+    /// When it arrived, by the clock of the view service.
     at: Mono,
+    /// The last update in the server's log.
     last: Lsn,
 }
 
@@ -51,6 +57,8 @@ impl Service {
                 if self.config.servers.contains(&from) =>
             {
                 self.heard.insert(from, LastWord { at: cx.now, last });
+                // A restarted server may have lost updates that it had passed on, so it needs a new
+                // view, in which the logs are aligned again.
                 let cannot_go_on = restarted && view == self.view.number && self.view.contains(from);
                 self.review(cx.now, cannot_go_on, fx);
                 self.announce(from, Some(at), fx);
@@ -66,6 +74,7 @@ impl Service {
                 self.begin(next, fx);
             }
             Input::Receive { .. } => fx.note("view_service.ignored", 1),
+            // The view service has no data, so it refers the client to a server.
             Input::Command { id, command } => {
                 let server = match command {
                     Command::Read(_) => self.config.arrangement.answering(&self.view),
@@ -109,8 +118,8 @@ impl Service {
             next.servers.retain(is_alive);
         }
         if next.servers.first() != self.view.servers.first() {
-            // The next in line has the most updates, unless the backups of an asynchronous primary
-            // differ.
+            // The first server is gone, and the one with the longest log moves to the front. That
+            // is usually the next in line, but the backups of an asynchronous primary can differ.
             let last = |node: &NodeId| self.heard.get(node).map(|word| word.last);
             let most = next.servers.iter().map(last).max().flatten();
             if let Some(place) = next.servers.iter().position(|node| last(node) == most) {
@@ -138,6 +147,8 @@ impl Service {
         }
     }
 
+    /// Sends the view once it is durable. `at` is the time in the heartbeat that this answers, if
+    /// any.
     fn announce<K: Datum, V: Datum>(&self, to: NodeId, at: Option<Mono>, fx: &mut Fx<'_, K, V>) {
         let view = self.view.clone();
         fx.hold(self.written, |fx| fx.send(to, Message::View { view, at }));

@@ -1,4 +1,6 @@
 //! The types of a node's interface: updates, commands, replies and messages.
+//!
+//! A *register* is a key with its value. In messages, `view` is the number of the sender's view.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -11,7 +13,8 @@ use crate::data::{Bounded, Key, Value};
 
 /// A type of keys or values.
 pub trait Datum: Data + Ord {
-    /// The bytes that count towards the limits, with a share of those that surround it.
+    /// The bytes that it counts towards the limits on size: its length and an allowance for
+    /// overhead.
     fn weight(&self) -> usize;
 }
 
@@ -61,7 +64,8 @@ pub enum Reply<V = Value> {
     Value(Option<V>),
     /// The update is at this position.
     Written(Lsn),
-    /// The node does not serve such a request, which had no effect. Another one may.
+    /// The node does not serve this request at present, and the request had no effect. It names the
+    /// server to ask instead, if it knows one.
     NotHere(Option<NodeId>),
     /// The write was refused, because the data would exceed
     /// [`STORE_BYTES_MAX`](super::STORE_BYTES_MAX).
@@ -96,7 +100,8 @@ pub enum Message<K = Key, V = Value> {
     View {
         /// The current view.
         view: View,
-        /// The time in the `Alive` that this answers: the receiver's lease begins then.
+        /// The time in the `Alive` that this answers: the receiver's lease begins then. `None` if
+        /// the message answers no heartbeat, and so grants no lease.
         at: Option<Mono>,
     },
     /// Asks the sender's upstream neighbour for the updates after the last one that the sender
@@ -144,7 +149,7 @@ pub enum Message<K = Key, V = Value> {
         /// The joining server.
         node: NodeId,
     },
-    /// Asks the server that answers clients to answer this read.
+    /// A server of a chain passes a read on to the tail, which then answers the client.
     Query {
         /// The view.
         view: u64,

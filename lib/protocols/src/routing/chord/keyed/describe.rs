@@ -1,8 +1,9 @@
 //! The description of Chord: its options and texts. A question and its answer share a
 //! number, such as `#7`.
 //!
-//! The invariants hold only once all founders have started, which no set of machines shows. So
-//! harnesses call [`Members`](super::super::invariants::Members) themselves.
+//! The description has no invariants. Chord's hold only once all founders have started, and the
+//! states of the running machines do not show whether they have. So harnesses call
+//! [`Members`](super::super::invariants::Members) themselves.
 
 use alloc::format;
 use alloc::string::String;
@@ -87,6 +88,7 @@ impl Describe for Chord {
         let position = arguments.get("at")?.map(|at| Key::At(Identifier(at)));
         let value_index = if position.is_some() { 0 } else { 1 };
         let values = if name == "put" { 1 } else { 0 };
+        // With `at=`, the only positional argument is the value of a put. A further one is a name.
         let has_name = arguments.at::<String>(values).is_ok();
         if position.is_some() && has_name {
             return Err(TextError::Invalid("expected a key's name or `at=`, found both".into()));
@@ -154,6 +156,7 @@ impl Describe for Node {
 }
 
 impl<K: RingKey> Chord<K> {
+    /// The node's letter in `ROLES`. A member has the small `m` while it waits for its keys.
     pub(crate) fn letter(&self) -> char {
         match self.membership() {
             Membership::Outside { .. } => '·',

@@ -1,5 +1,10 @@
 //! Ownership of keys: a range moves from one node to another in a single message, and the receiver
 //! serves it only then.
+//!
+//! A node serves the keys after `owned_after`, up to its own identifier. It *grants* the first part
+//! of this range to a new predecessor that has joined, and *hands over* the whole range to its
+//! successor when it leaves. In both cases it stops serving the keys at once, and keeps them until
+//! the receiver has confirmed the transfer.
 
 use alloc::vec::Vec;
 
@@ -48,7 +53,7 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
-    /// Removes all keys except those at these positions.
+    /// Removes all keys except those whose positions `keeps` accepts.
     fn keep_keys(&mut self, keeps: impl Fn(Identifier) -> bool) {
         self.store.retain(|key, _| keeps(key.position(self.config.ring)));
         self.stored_bytes = self.store.iter().map(|(key, value)| key.weight(value)).sum();
@@ -59,13 +64,15 @@ impl<K: RingKey> Chord<K> {
         self.stored_bytes = 0;
     }
 
-    /// The predecessor may have the key, unless this node is about to get it.
+    /// The answer for a key that this node does not serve. It refers to the predecessor, unless the
+    /// key lies after that node, so that this node itself is to get it.
     fn not_mine(&self, key: Identifier) -> Answer {
         let Table { ring, me, predecessor, .. } = &self.table;
         Answer::NotMine(predecessor.filter(|before| before != me && !ring.up_to(before.id, key, me.id)))
     }
 
-    /// A new predecessor owns the keys up to itself. If it has just joined, they are sent to it.
+    /// Gives up the keys up to the predecessor `peer`. If it has just joined and `wants_keys`, they
+    /// are sent to it.
     pub(super) fn transfer_range_to(&mut self, peer: Peer, wants_keys: bool, fx: &mut Fx<'_, K>) {
         let ring = self.config.ring;
         let me = self.table.me;
@@ -77,6 +84,7 @@ impl<K: RingKey> Chord<K> {
             return;
         }
 
+        // Whether the predecessor lies within the owned range, and so takes a part of it.
         let is_part = ring.between(after, peer.id, me.id);
         if is_part {
             self.owned_after = Some(peer.id);
@@ -85,8 +93,10 @@ impl<K: RingKey> Chord<K> {
             return;
         }
 
-        // A part of this node's range begins where that range began. Otherwise the previous owner
-        // has crashed, and the range begins at the new node's predecessor.
+        // If the predecessor takes a part of this node's range, that part begins where the range
+        // began. Otherwise this node's range already begins at the predecessor, for example after a
+        // crash of the previous owner. The beginning is then unknown, and the receiver uses its own
+        // predecessor.
         let keys = self.keys_outside(peer.id);
         let after = is_part.then_some(after);
         if is_part || self.owned_after == Some(peer.id) {
@@ -94,6 +104,7 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    /// The stored keys that are not in the range from `after` (exclusive) to this node.
     fn keys_outside(&self, after: Identifier) -> Vec<(K, Bytes)> {
         let outside =
             |key: &K| !self.config.ring.up_to(after, key.position(self.config.ring), self.table.me.id);
@@ -114,6 +125,7 @@ impl<K: RingKey> Chord<K> {
         if let Some(departure) = leaving {
             return self.take_over(departure, keys, after);
         }
+        // A node that already has its range only confirms a repeated grant.
         if self.owned_after.is_none() {
             let begin = after.or(self.table.predecessor.map(|peer| peer.id));
             self.owned_after = Some(begin.unwrap_or(self.table.me.id));
@@ -131,6 +143,7 @@ impl<K: RingKey> Chord<K> {
     ) -> Answer {
         let ring = self.config.ring;
         let me = self.table.me;
+        // A node that has joined between the leaving node and this one is the true successor.
         if let Some(before) = self.table.predecessor
             && ring.between(peer.id, before.id, me.id)
         {
@@ -159,6 +172,8 @@ impl<K: RingKey> Chord<K> {
         self.keep_keys(|position| ring.up_to(peer.id, position, me.id));
     }
 
+    /// Handles the command to leave. From here on the node serves no keys, unless its successor has
+    /// no room for them.
     pub(super) fn leave(&mut self, id: RequestId, fx: &mut Fx<'_, K>) {
         if self.membership != Membership::Member {
             fx.reply(id, Reply::NotAMember);
@@ -167,7 +182,8 @@ impl<K: RingKey> Chord<K> {
         let alone = self.table.head() == Some(self.table.me);
         let busy = self.owned_after.is_none() || self.has_call(|purpose| *purpose == Purpose::Grant);
         if alone || busy {
-            // A range that is being transferred cannot be handed over.
+            // The only node has nobody to hand its keys to, and a range that is being transferred
+            // cannot be handed over.
             fx.reply(id, Reply::Unavailable);
             return;
         }

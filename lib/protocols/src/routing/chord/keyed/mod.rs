@@ -1,10 +1,14 @@
 //! Chord with [keys and values of bytes](crate::data).
 //!
 //! A range of keys moves in one message, so the data of a node is limited to [`STORE_BYTES_MAX`],
-//! and no message exceeds 8 MiB. The type parameters serve only the
-//! [machine with identifiers as keys](super::Chord).
+//! and no message exceeds 8 MiB. The type parameters exist only so that the deprecated [machine
+//! with identifiers as keys](super::Chord) can share this code.
 //!
 //! Between real processes, use [`Node`], and longer times than those of [`Config::default`].
+//!
+//! This file has the state of a node, and its *calls*. A call is a question to another node, with a
+//! `Purpose` that says which step goes on when the answer arrives or the timeout expires. The
+//! submodules have those steps.
 
 pub(super) mod describe;
 mod keys;
@@ -44,16 +48,20 @@ pub struct Chord<K = Key> {
     /// range.
     owned_after: Option<Identifier>,
     store: BTreeMap<K, Bytes>,
-    /// The weight of the store.
+    /// The size of `store`, as [`RingKey::weight`] counts it.
     stored_bytes: usize,
-    /// How often in a row the predecessor reported although the owned range begins after it.
+    /// The number of notifications in a row from the predecessor during which `owned_after` was not
+    /// the predecessor's identifier. After a few, it is set to that identifier.
     reports_after_range: u32,
     /// The index of the finger that is fixed next.
     next_finger: u32,
+    /// The questions that wait for their answers.
     calls: BTreeMap<Call, Pending>,
     /// Numbers both the questions and the operations.
     next_call: Call,
+    /// The node's own lookups in progress, for its join and its fingers.
     searches: BTreeMap<SearchPurpose, Search>,
+    /// The lookups, puts and gets of clients in progress.
     operations: BTreeMap<Call, Operation<K>>,
     /// Counts the attempts to join, so that the contacts take turns.
     next_contact: usize,
@@ -66,14 +74,15 @@ struct Pending {
     purpose: Purpose,
 }
 
-/// The purpose of a request.
+/// Why a question was asked.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Purpose {
     /// Stabilize: asks the first successor for its neighbours.
     Successor,
-    /// Stabilize: asks a node for its neighbours that may be a nearer successor.
+    /// Stabilize: asks a node that may be a nearer successor for its neighbours.
     Candidate,
     /// Rectify: checks whether the predecessor is alive. If not, `instead` replaces it.
+    /// `wants_keys` says whether `instead` has just joined and waits for its keys.
     Predecessor { instead: Option<Peer>, wants_keys: bool },
     /// A step of this node's own search.
     Search(SearchPurpose),
@@ -183,6 +192,7 @@ impl<K: RingKey> Chord<K> {
         self.config.founders = founders;
     }
 
+    /// Founds a ring of this node alone.
     fn found_alone(&mut self, fx: &mut Fx<'_, K>) {
         self.searches.clear();
         self.table.init_founder(&[]);
@@ -234,6 +244,7 @@ impl<K: RingKey> Chord<K> {
                 successors: self.table.successors.clone(),
             },
             Question::Route { key, joining } => {
+                // A node that asks to join is no member, so any entry for it is left from before.
                 if let Some(peer) = joining {
                     self.remove_peer(peer, fx);
                 }
@@ -267,6 +278,7 @@ impl<K: RingKey> Chord<K> {
         match purpose {
             Purpose::Successor => self.on_successor_answer(peer, answer, fx),
             Purpose::Candidate => self.on_candidate_answer(peer, answer, fx),
+            // The answer shows that the peer is alive, and nothing more is needed.
             Purpose::Predecessor { .. } | Purpose::Hop(_) => {}
             Purpose::Search(purpose) => self.on_search_answer(purpose, answer, fx),
             Purpose::Operation(operation) => self.on_operation_answer(operation, peer, answer, fx),
@@ -287,7 +299,8 @@ impl<K: RingKey> Chord<K> {
             Purpose::Search(purpose) => self.on_search_failed(purpose, peer, fx),
             Purpose::Operation(operation) => self.on_operation_failed(operation, peer, fx),
             Purpose::Hop(hop) => self.on_hop_failed(hop, peer, fx),
-            // The range comes back when the predecessor is found dead.
+            // This node still has the keys. It serves them again once it finds that the receiver,
+            // its predecessor, is dead.
             Purpose::Grant => {}
             Purpose::Leave => self.leave_later(fx),
         }
@@ -349,9 +362,10 @@ impl<K: RingKey> Machine for Chord<K> {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The most keys that a picture gets.
+        /// The most keys that are provided for the laboratory's pictures.
         const SHOWN_MAX: usize = 16;
-        /// Up to this many fingers are all shown, as in the paper. Of more, repeats are left out.
+        /// Up to this many fingers are all shown, as in the paper. If there are more, repeated ones
+        /// are left out.
         const FINGERS_IN_FULL_MAX: usize = 6;
 
         if self.config.flaws.original_join {

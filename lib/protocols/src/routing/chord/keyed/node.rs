@@ -1,4 +1,7 @@
 //! Chord for real processes, which restart with the configuration of their first start.
+//!
+//! That configuration may make the node a founder, but a ring must be founded only once. So the
+//! node records on disk that it has run before.
 
 use alloc::vec::Vec;
 use core::ops::Deref;
@@ -33,12 +36,14 @@ impl Node {
     }
 
     fn start(&mut self, is_first: bool, fx: &mut Effects<'_, Self>) {
-        // Answers to the calls of an earlier run may still arrive.
+        // Answers to the calls of an earlier life may still arrive, so the numbers of calls begin
+        // at random. The upper half of the numbers is left free, so that they do not overflow.
         self.chord.next_call = Call(fx.entropy() % (1 << 63));
         if is_first {
             self.unsynced = Some(fx.write(Started));
             return;
         }
+        // The founders become contacts. With no founders left, the inner machine joins.
         let Config { founders, contacts, .. } = &mut self.chord.config;
         founders.retain(|founder| !contacts.contains(founder));
         contacts.append(founders);
@@ -90,7 +95,8 @@ impl Machine for Node {
         };
         let step = |fx: &mut Effects<'_, Self>| fx.scope(&mut Converted, |fx| self.chord.step(cx, input, fx));
         match self.unsynced {
-            // Nobody may hear of a founder that a crash could make a founder again.
+            // No message may leave before `Started` is durable. Otherwise a crash could make this
+            // node found the ring a second time, after others have heard from it.
             Some(ticket) => fx.hold(ticket, step),
             None => step(fx),
         }

@@ -1,5 +1,8 @@
 //! Clients' operations: lookups, puts and gets, each repeated until it succeeds or has failed too
 //! often.
+//!
+//! An attempt searches for the owner of the key, and then sends it the put or get. `call` is the
+//! number of an operation, which also identifies its retry timer.
 
 use bytes::Bytes;
 use synod_machine::RequestId;
@@ -10,18 +13,20 @@ use super::{
     Question, Reply, RingKey, Search, Timer, advise,
 };
 
-/// A recursive lookup is begun again after this many timeouts of a single answer.
+/// A recursive lookup is begun again if it has no result after this many times `answer_timeout`.
 const RECURSIVE_TIMEOUTS: u32 = 16;
 
 /// A client's request in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Operation<K> {
     id: RequestId,
+    /// The key as the client gave it.
     name: K,
     /// The position of `name`.
     key: Identifier,
     what: OperationKind,
     attempts: u32,
+    /// The iterative search of the current attempt; `None` for a recursive lookup.
     search: Option<Search>,
 }
 
@@ -132,8 +137,9 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
-    /// A key between the predecessor and this node needs no messages. The owned range does not show
-    /// this: it may begin before a new predecessor, or after one that is gone.
+    /// The result of a lookup that needs no messages, because the key lies between the predecessor
+    /// and this node. `owns` would be the wrong test: the owned range may begin before a new
+    /// predecessor, or after one that is gone.
     fn found_here(&self, key: Identifier) -> Option<Found> {
         let owner = self.table.me;
         let predecessor = self.table.predecessor?;
@@ -193,6 +199,7 @@ impl<K: RingKey> Chord<K> {
         self.call(nearer, question, Purpose::Operation(call), fx);
     }
 
+    /// Goes on with an operation without `peer`, which is dead or no member.
     pub(super) fn on_operation_failed(&mut self, call: Call, peer: Peer, fx: &mut Fx<'_, K>) {
         if let Some(Operation { search: Some(search), .. }) = self.operations.get_mut(&call) {
             search.failed(peer.node);

@@ -24,15 +24,16 @@ pub(super) struct Hop {
 }
 
 impl<K: RingKey> Chord<K> {
-    /// Forwards the lookup, or ends it if the next node is the owner.
+    /// Forwards the lookup, or sends the result to its origin if this node's successor owns the
+    /// key. A lookup that cannot go on is dropped, and its origin repeats it after a timeout.
     pub(super) fn forward(&mut self, hop: Hop, fx: &mut Fx<'_, K>) {
         let Hop { origin, lookup, key, hops, timeouts } = hop;
         if hops > STEPS_MAX {
             fx.note("chord.lookups_lost", 1);
             return;
         }
-        // Dead nodes are removed from the table when they are found, so the table names only
-        // others.
+        // A new search knows no dead nodes. It does not choose one again, because `on_hop_failed`
+        // removes them from the table.
         match Search::new(self.config.ring, key, advise(&self.table, key)).step() {
             Next::Ask(peer) => {
                 let question = Question::Forward { origin, lookup, key, hops: hops + 1, timeouts };

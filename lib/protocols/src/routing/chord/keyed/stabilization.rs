@@ -1,4 +1,8 @@
 //! Keeping one ring while nodes join and fail: join, stabilize, rectify and fix_fingers.
+//!
+//! In each round a node asks its first successor (`head`) for its neighbours, adopts its list, and
+//! *notifies* it. The notified node decides whether the sender is its new predecessor, which Zave
+//! (2017) calls *rectify*. The branches for the flaw `original_join` follow the paper of 2001.
 
 use alloc::vec::Vec;
 
@@ -7,8 +11,8 @@ use super::{
     RingKey, Search, SearchPurpose, Timer, advise,
 };
 
-/// If the predecessor reports this many times, and the range still begins after it, no other node
-/// can own the keys between.
+/// After more than this many notifications in a row from the predecessor, no other node is assumed
+/// to own keys between the two, and the owned range is made to begin at the predecessor.
 const REPORTS_AFTER_RANGE_MAX: u32 = 4;
 
 impl<K: RingKey> Chord<K> {
@@ -31,8 +35,9 @@ impl<K: RingKey> Chord<K> {
         self.continue_search(SearchPurpose::Join, search, fx);
     }
 
-    /// Joins the ring (Zave, figure 4): adopts the predecessor, and the successor list that it
-    /// returned.
+    /// Joins the ring (Zave, figure 4): adopts the predecessor, and the successor list in its
+    /// `advice` from `owner` on. `owner` has owned this node's identifier so far, and becomes its
+    /// successor.
     fn complete_join(&mut self, predecessor: Peer, owner: Peer, advice: Advice, fx: &mut Fx<'_, K>) {
         if self.config.flaws.original_join {
             // Paper of 2001, figure 6: successor = n'.find_successor(n), predecessor = nil.
@@ -47,6 +52,7 @@ impl<K: RingKey> Chord<K> {
 
         self.membership = Membership::Member;
         self.drop_all_keys();
+        // Without the flaw, the node serves nothing until its successor has sent the keys.
         self.owned_after = self.config.flaws.serve_at_once.then_some(predecessor.id);
         fx.emit(Event::Joined);
         self.arm_timers(fx);
@@ -177,6 +183,7 @@ impl<K: RingKey> Chord<K> {
 
         let ring = self.config.ring;
         let me = self.table.me.id;
+        // The range still includes a predecessor that has joined and has not got its keys yet.
         let awaits_transfer = |after| wants_keys && ring.between(after, peer.id, me);
         let begins_elsewhere =
             self.owned_after.is_some_and(|after| after != peer.id && !awaits_transfer(after));
@@ -190,6 +197,8 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    /// Replaces the predecessor `gone` by `instead`, the node whose notification caused the check.
+    /// `wants_keys` is from that notification.
     pub(super) fn on_predecessor_gone(
         &mut self,
         gone: Peer,
@@ -212,7 +221,7 @@ impl<K: RingKey> Chord<K> {
         self.transfer_range_to(peer, wants_keys, fx);
     }
 
-    /// Paper of 2001: a dead predecessor is forgotten.
+    /// Checks whether the predecessor is alive, and forgets it otherwise, as in the paper of 2001.
     fn check_predecessor(&mut self, fx: &mut Fx<'_, K>) {
         if let Some(peer) = self.table.predecessor
             && peer != self.table.me
@@ -241,6 +250,7 @@ impl<K: RingKey> Chord<K> {
         }
     }
 
+    /// Drops the keys and joins the ring again, because all successors are dead.
     fn on_isolated(&mut self, fx: &mut Fx<'_, K>) {
         fx.note("chord.isolated", 1);
         fx.emit(Event::Isolated);

@@ -28,7 +28,7 @@ pub trait RingKey: Data + Ord {
 
     /// Its position on the ring.
     fn position(&self, ring: Ring) -> Identifier;
-    /// The bytes that it counts with this value.
+    /// The bytes that this key and its value count towards `STORE_BYTES_MAX`.
     fn weight(&self, value: &Bytes) -> usize;
 }
 
@@ -39,6 +39,7 @@ impl RingKey for Key {
     fn position(&self, ring: Ring) -> Identifier {
         match self {
             Key::Name(name) => ring.of_name(name),
+            // The distance from 0 is the position modulo the size of the ring.
             Key::At(position) => Identifier(ring.distance(Identifier(0), *position)),
         }
     }
@@ -100,7 +101,8 @@ pub enum Question<K = Key> {
     Route {
         /// The key.
         key: Identifier,
-        /// The sender, if it wants to join at this key: proof that it has restarted.
+        /// The sender, if it wants to join at this key. It is then no member, so the receiver
+        /// removes any old entry for it.
         joining: Option<Peer>,
     },
     /// The next step of a recursive lookup: find the owner and send it to `origin`.
@@ -111,7 +113,7 @@ pub enum Question<K = Key> {
         lookup: Call,
         /// The key.
         key: Identifier,
-        /// The number of nodes on the path so far, this one included.
+        /// The number of nodes on the path so far, with the receiver and without `origin`.
         hops: u32,
         /// The number of dead nodes found so far.
         timeouts: u32,
@@ -132,8 +134,8 @@ pub enum Question<K = Key> {
     Take {
         /// The keys and their values.
         keys: Vec<(K, Bytes)>,
-        /// The start of the range. It ends at the receiver, or at the leaving node. `None`: right
-        /// after the receiver's predecessor.
+        /// The range begins after this identifier, or with `None` after the receiver's predecessor.
+        /// It ends at the receiver, or at the leaving node.
         after: Option<Identifier>,
         /// Set if the sender leaves the ring. Otherwise it is the receiver's successor and keeps
         /// its own keys.
@@ -162,7 +164,8 @@ pub enum Answer {
     Value(Option<Bytes>),
     /// The answer to [`Question::Take`].
     Taken,
-    /// The key or range belongs to another node, perhaps this one.
+    /// The sender does not serve the key, or cannot take the range. It names its predecessor if
+    /// that is the node to ask instead.
     NotMine(Option<Peer>),
     /// The sender is not part of the ring.
     NotAMember {

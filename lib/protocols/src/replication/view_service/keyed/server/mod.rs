@@ -1,4 +1,10 @@
 //! A server: it keeps the log, takes its place in each view, and answers clients.
+//!
+//! A server enters a new view in three steps. It makes the view durable (`on_view`), takes its
+//! place in it (`take_place`), and comes *in step*: its log then continues that of its upstream
+//! neighbour, from which it has received a *transfer* of the updates that it lacked. The first
+//! server of a view has no such neighbour, and is in step at once. A server's *followers* are its
+//! downstream neighbours, and `neighbours.rs` has the exchange with them.
 
 mod neighbours;
 
@@ -19,7 +25,7 @@ use neighbours::Follower;
 const NONE_NEEDED: Lsn = Lsn(u64::MAX - 1);
 /// A server that is not in step ticks this many times as often, to repeat its request.
 const OUT_OF_STEP_SPEEDUP: u32 = 5;
-/// The most registers that a picture gets.
+/// The most registers that `inspect` provides for the laboratory's pictures.
 const SHOWN_MAX: usize = 4;
 
 /// A server.
@@ -27,24 +33,28 @@ const SHOWN_MAX: usize = 4;
 pub struct Server<K = Key, V = Value> {
     me: NodeId,
     pub(super) config: Config,
-    /// Whether the server that commits a request answers it, also if another one took it.
+    /// Whether the server that commits a request answers it, even if another one took it from the
+    /// client.
     replies_anywhere: bool,
-    /// Otherwise, the writes that this server took and has not answered.
+    /// The writes that this server took from clients and has not answered. Empty with
+    /// `replies_anywhere`.
     taken: BTreeMap<Lsn, RequestId>,
     log: Log<K, V>,
     /// The newest view that it knows.
     view: View,
-    /// Its place in that view. None if it has no part in it, or took part before a restart.
+    /// Its place in that view. `None` if it has no part in it, took part before a restart, or is
+    /// still `adopting` it.
     place: Option<Place>,
-    /// The record of a view in which it takes its place when that is durable.
+    /// The write of a new view, until it is durable. The server then takes its place in that view.
     adopting: Option<Ticket>,
     /// Whether its log continues that of the upstream neighbour.
     in_step: bool,
-    /// The last update when it came into step. Before that is committed, no read is answered:
-    /// clients may have acknowledgements of updates that this server does not know to be committed.
+    /// The last update in its log when it came into step. It answers no read for all servers until
+    /// that update is committed, because an earlier view may have acknowledged it to a client.
     known_from: Lsn,
+    /// When this life of the server began.
     started: Mono,
-    /// Until this time the view service considers it alive.
+    /// The end of its lease. Until then the view service does not leave it out of a view.
     lease_until: Mono,
     /// The last update on this disk.
     durable: Lsn,
@@ -52,8 +62,9 @@ pub struct Server<K = Key, V = Value> {
     writes: VecDeque<Unsynced>,
     /// The last update that is durable here and at all downstream servers.
     stable: Lsn,
-    /// Updates that arrived before earlier ones.
+    /// Updates that cannot be appended yet, because earlier ones or the transfer have not arrived.
     early: BTreeMap<Lsn, Update<K, V>>,
+    /// The progress of each downstream neighbour in this view.
     followers: BTreeMap<NodeId, Follower>,
     /// Records on disk since the last checkpoint.
     records: usize,
@@ -111,6 +122,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         for (key, value) in self.log.registers() {
             view.show(&alloc::format!("{key:?}"), value);
         }
+        // The names that begin with `_` are only for the laboratory's pictures.
         if self.config.lease.is_none() {
             view.text("_bug", "no-lease");
         }
@@ -171,6 +183,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         self.durable = self.log.last();
     }
 
+    /// Writes a record, or a checkpoint in its place if there are too many. So the change must
+    /// already be in `self.view` or `self.log`.
     fn record(&mut self, record: Record<K, V>, fx: &mut Fx<'_, K, V>) -> Ticket {
         self.records += 1;
         if self.records <= self.config.records_max {
@@ -186,11 +200,13 @@ impl<K: Datum, V: Datum> Server<K, V> {
         ticket
     }
 
-    /// Adds updates to the log, in place of all after `after`.
+    /// Adds updates to the log, in place of all after `after`, and writes them. Returns `false` if
+    /// they would replace a committed update or leave a gap.
     fn append(&mut self, after: Lsn, updates: Vec<Update<K, V>>, fx: &mut Fx<'_, K, V>) -> bool {
         if !self.log.replace_after(after, &updates) {
             return false;
         }
+        // What the disk has or will have after `after` belongs to the replaced updates.
         self.durable = self.durable.min(after);
         self.writes.retain(|write| write.last <= after);
         let committed = self.log.committed();
@@ -222,7 +238,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
 
     // Views.
 
+    /// Sends a heartbeat to the view service, and arms the next tick.
     fn say_alive(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
+        // Only a view that was read from the disk contains this server without giving it a place.
         let restarted = self.place.is_none() && self.adopting.is_none() && self.view.contains(self.me);
         let message = Message::Alive { view: self.view.number, restarted, last: self.log.last(), at: now };
         fx.send(self.config.service, message);
@@ -232,6 +250,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         fx.arm(Tick, every..=every);
     }
 
+    /// Handles an announcement of the view service. `at` is when this server sent the heartbeat
+    /// that it answers, if it answers one.
     fn on_view(&mut self, view: View, at: Option<Mono>, now: Mono, fx: &mut Fx<'_, K, V>) {
         if view.number < self.view.number || view.number > credible_max(self.view.number) {
             fx.note("view_service.ignored", 1);
@@ -245,7 +265,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
             self.adopting = Some(self.record(Record::View(self.view.clone()), fx));
         }
 
-        // The lease counts from a heartbeat, which this run must have sent.
+        // The lease counts from a heartbeat, which must be one of this life.
         if let Some(at) = at
             && (self.started..=now).contains(&at)
             && let Some(lease) = self.config.lease
@@ -262,7 +282,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         self.followers = BTreeMap::new();
         self.early.clear();
         if self.place.as_ref().is_none_or(|place| place.upstream.is_some()) {
-            // The log of another server counts now, and may replace these writes.
+            // The log of another server is authoritative in this view, and may replace these
+            // writes.
             self.taken.clear();
         }
 
@@ -297,7 +318,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         self.settle(now, fx);
     }
 
-    /// Whether it answers clients now.
+    /// Whether it is the primary or the tail, and may answer clients because it has a lease.
     fn answers(&self, now: Mono) -> bool {
         self.has_lease(now) && self.place().is_some_and(|place| place.answers)
     }
@@ -333,7 +354,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         self.pass_on(now, fx);
     }
 
-    /// Answers a write that is done. `answers` says whether this server answers for all.
+    /// Answers a completed write, if it is this server's job to do so. With `replies_anywhere` that
+    /// depends on `answers`, which says whether this server answers on behalf of all.
     fn answer_write(&mut self, update: &Update<K, V>, answers: bool, fx: &mut Fx<'_, K, V>) {
         let took_it = self.taken.remove(&update.lsn) == Some(update.request);
         if took_it || (self.replies_anywhere && answers) {
@@ -351,6 +373,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         // A joining server lacks the updates that are committed without it.
         let is_serving =
             self.has_lease(now) && self.place().is_some() && self.view.servers.contains(&self.me);
+        // `Reads::Tail` stands for every case in which the client has to ask another server.
         let reads = match self.config.arrangement {
             Arrangement::Chain { reads } if is_serving => reads,
             _ => Reads::Tail,
@@ -360,6 +383,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
             (Reads::Everywhere, _) if self.log.pending_of(&key).is_none() => {
                 fx.reply(request, Reply::Value(self.log.registers().get(&key).cloned()));
             }
+            // Only the tail knows whether the pending update is committed.
             (Reads::Everywhere, Some(tail)) if self.replies_anywhere => {
                 fx.note("chain.queries", 1);
                 fx.send(tail, Message::Query { view: self.view.number, request, key });
@@ -368,8 +392,10 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
+    /// Answers a read as the primary or the tail.
     fn answer_read(&mut self, request: RequestId, key: &K, fx: &mut Fx<'_, K, V>) {
         let committed = || self.log.registers().get(key).cloned();
+        // An asynchronous primary acknowledges writes before their commit, so reads must see them.
         let reply = if self.config.arrangement.is_asynchronous() {
             Reply::Value(self.log.pending_of(key).map(|update| update.value.clone()).or_else(committed))
         } else if self.log.committed() < self.known_from {

@@ -1,4 +1,9 @@
 //! The flow of updates from a server's upstream neighbour and to its downstream neighbours.
+//!
+//! In each view, a *follower* (a downstream neighbour) first sends `Follow`, and gets a `Transfer`
+//! that replaces its uncommitted updates. It is then *in step*, and gets further updates in
+//! `Replicate` messages. An `Ack` says what is durable at the follower and further downstream, and
+//! [`Server::settle`] derives the commits from it.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -18,17 +23,23 @@ const UPDATES_MAX: usize = 64;
 pub(super) struct Follower {
     /// The position after which its first transfer in this view began.
     begins: Lsn,
+    /// The last update that was sent to it. It is set back when updates have to be repeated.
     sent: Lsn,
+    /// The last update that it has reported as durable there and further downstream.
     pub(super) acknowledged: Lsn,
-    /// The start that it requested before this server was in step itself.
+    /// The position in its `Follow`, if that came before this server was in step itself. The
+    /// transfer is sent once this server is in step.
     pub(super) waits: Option<Lsn>,
+    /// Whether it has been sent a transfer in this view.
     in_step: bool,
-    /// Whether commits wait for a joining server.
+    /// Whether commits wait for this follower although it is only joining. They always wait for the
+    /// others.
     pub(super) counts: bool,
     /// Whether a joining server has every committed update.
     is_ready: bool,
     /// When it last acknowledged something, or was sent something to acknowledge.
     heard: Mono,
+    /// Spaces out the repetitions of a large transfer.
     transfers: Pacer,
 }
 
@@ -46,6 +57,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
             | Message::Replicate { view, .. }
             | Message::Ack { view, .. }
             | Message::Query { view, .. } => *view,
+            // Neighbours do not send these. No view has the number 0, so they are ignored below.
             Message::Alive { .. } | Message::View { .. } | Message::Ready { .. } => 0,
         };
         let place = match &self.place {
@@ -83,7 +95,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
-    /// Brings a downstream neighbour into step: it knows everything up to `committed`.
+    /// Answers the `Follow` of a downstream neighbour that has all updates up to `committed`.
     pub(super) fn transfer(&mut self, to: NodeId, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(follower) = self.followers.get_mut(&to) else { return };
         if !self.in_step {
@@ -108,8 +120,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
             follower.begins = after;
             follower.sent = after;
         }
-        // A server that asks again may still take the first transfer. Then it ignores the registers
-        // of this one, and needs the updates between the two.
+        // A follower that asks again may still receive the first transfer, and then ignores the
+        // registers of this one. So if this transfer begins beyond `sent`, `sent` stays, and the
+        // updates between the two transfers are sent later.
         if after <= follower.sent {
             follower.sent = self.log.last();
         }
@@ -129,7 +142,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         fx: &mut Fx<'_, K, V>,
     ) {
         if self.in_step {
-            // The request is a duplicate.
+            // This answers a repeated `Follow`, and an earlier transfer has already aligned the
+            // log.
             self.on_replicate(updates, committed, now, fx);
             return;
         }
@@ -143,6 +157,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
                     return;
                 }
                 self.log = log;
+                // The whole log was replaced, so none of it is durable before the checkpoint.
                 self.durable = Lsn::default();
                 let ticket = self.checkpoint(fx);
                 self.writes = VecDeque::from([Unsynced { ticket, last: self.log.last() }]);
@@ -169,6 +184,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
             // The acknowledgement may have been lost.
             self.acknowledge(fx);
         }
+        // This bounds the memory for updates that arrive early.
         let limit = Lsn(last.0.saturating_add(self.config.pending_max));
         let updates = updates.into_iter().filter(|update| update.lsn <= limit);
         self.early.extend(updates.map(|update| (update.lsn, update)));
@@ -178,6 +194,7 @@ impl<K: Datum, V: Datum> Server<K, V> {
     }
 
     /// Appends the updates that have arrived in order. The rest waits for earlier updates.
+    /// `committed` is the upstream neighbour's last commit.
     fn continue_log(&mut self, committed: Lsn, now: Mono, fx: &mut Fx<'_, K, V>) {
         let last = self.log.last();
         self.early = self.early.split_off(&last.next());
@@ -204,8 +221,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
-    /// Sends downstream neighbours the updates that they lack. An asynchronous primary sends all
-    /// new updates when the last ones are acknowledged, as if the backup asked for them.
+    /// Sends downstream neighbours the updates that they lack. An asynchronous primary takes turns
+    /// with each backup: it waits until all that it has sent is acknowledged, and then sends all
+    /// new updates at once.
     pub(super) fn pass_on(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let takes_turns = self.config.arrangement.is_asynchronous();
         let last = self.log.last();
@@ -214,8 +232,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
             follower.in_step && follower.sent < last && (is_answered || !takes_turns)
         };
         let behind = self.followers.iter().filter(|(_, follower)| lacks_some(follower));
-        // With only one message in a round trip, a distant backup would fall further and further
-        // behind.
+        // A turn has as many messages as the updates need. With only one message in each round
+        // trip, a distant backup would fall further and further behind.
         let messages =
             |sent: Lsn| if takes_turns { (last.0 - sent.0).div_ceil(UPDATES_MAX as u64) } else { 1 };
         let due: Vec<(NodeId, u64)> =
@@ -227,10 +245,12 @@ impl<K: Datum, V: Datum> Server<K, V> {
         }
     }
 
+    /// Sends a follower one message with the updates after those that it was sent.
     fn replicate(&mut self, to: NodeId, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(follower) = self.followers.get_mut(&to) else { return };
         let mut updates = self.log.after(follower.sent).unwrap_or_default();
         updates.truncate(UPDATES_MAX);
+        // The follower owed no acknowledgement so far, so its timeout begins here.
         if follower.sent <= follower.acknowledged {
             follower.heard = now;
         }
@@ -242,6 +262,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
         self.send_down(to, Message::Replicate { view, updates, committed }, fx);
     }
 
+    /// Sends a message to a follower. In a chain it waits until this server's log is durable, so
+    /// that no crash leaves the follower with an update that this server lacks.
     fn send_down(&mut self, to: NodeId, message: Message<K, V>, fx: &mut Fx<'_, K, V>) {
         if self.config.arrangement.waits_for_disk()
             && let Some(write) = self.writes.back()
@@ -282,7 +304,8 @@ impl<K: Datum, V: Datum> Server<K, V> {
     pub(super) fn settle(&mut self, now: Mono, fx: &mut Fx<'_, K, V>) {
         let Some(place) = self.place() else { return };
         let decides = place.decides;
-        // The log keeps what a joining server lacks, which must not grow without a bound.
+        // Commits do not wait for a joining server until it `counts`. But the log retains all that
+        // this server lacks, so they do wait once that has become too much.
         let exempt = if self.log.retains_too_much() { None } else { self.view.joining };
         let counted =
             self.followers.iter().filter(|(node, follower)| exempt != Some(**node) || follower.counts);
@@ -321,7 +344,9 @@ impl<K: Datum, V: Datum> Server<K, V> {
         let needed = self.followers.values().map(|follower| follower.acknowledged);
         let needed = needed.min().unwrap_or(NONE_NEEDED);
         let committed = self.log.commit(lsn, needed, self.config.retained_max);
+        // Only the primary or the tail reports a commit to the embedding program.
         let reports = self.place.as_ref().is_some_and(|place| place.answers);
+        // An asynchronous primary answers its clients earlier, in `on_durable`.
         let replies = !self.config.arrangement.is_asynchronous() && self.answers(now);
         for update in committed {
             if reports {
