@@ -11,11 +11,14 @@
 //! Lai and Yang 1987 ("On distributed snapshots").
 //!
 //! 1. Every process is white at first, and turns red when it records its state. Any process may
-//! begin. 2. A message has the colour that its sender had when it sent it. 3. A process that gets a
-//! red message while it is white records its state before it processes the message. 4. A white
-//! process keeps the history of its channels: all messages that it has sent and received. It
-//! reports the history with its state to the *collector*, one process that all know. The state of a
-//! channel is what its sender has sent white, less what its receiver has received white.
+//!    begin.
+//! 2. A message has the colour that its sender had when it sent it.
+//! 3. A process that gets a red message while it is white records its state before it processes the
+//!    message.
+//! 4. A white process keeps the history of its channels: all messages that it has sent and
+//!    received. It reports the history with its state to one fixed process, the *collector*. The
+//!    state of a channel is what its sender has sent white, less what its receiver has received
+//!    white.
 //!
 //! Colours are numbers here, so that one snapshot can follow another: a message with a higher
 //! number than the receiver's is red for it. A history goes back to the process's last report,

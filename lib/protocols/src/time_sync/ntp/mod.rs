@@ -65,8 +65,8 @@
 //!
 //! - *Samples are stored relative to the hardware time* instead of the adjusted clock. The hardware
 //!   time is the wall clock at the start plus the monotonic time since, and is never adjusted. So
-//!   they stay valid through slews and steps, and none are discarded after a step. Their age adds
-//!   only the drift of the oscillator, corrected by the learned frequency.
+//!   samples stay valid through slews and steps, and none are discarded after a step. Their age
+//!   adds only the drift of the oscillator, corrected by the learned frequency.
 //! - *The first offset is slewed at once*, while the frequency is being measured. Because
 //!   measurements use the hardware time, the two do not interfere.
 //! - *An offset changes the frequency for as long as it lasted*, up to eight poll intervals instead

@@ -182,8 +182,8 @@ impl<K: RingKey> Chord<K> {
         let alone = self.table.head() == Some(self.table.me);
         let busy = self.owned_after.is_none() || self.has_call(|purpose| *purpose == Purpose::Grant);
         if alone || busy {
-            // The only node has nobody to hand its keys to, and a range that is being transferred
-            // cannot be handed over.
+            // A node that is alone has nobody to hand its keys to, and a range that is being
+            // transferred cannot be handed over.
             fx.reply(id, Reply::Unavailable);
             return;
         }

@@ -49,8 +49,9 @@ pub struct Server<K = Key, V = Value> {
     adopting: Option<Ticket>,
     /// Whether its log continues that of the upstream neighbour.
     in_step: bool,
-    /// The last update in its log when it came into step. It answers no read for all servers until
-    /// that update is committed, because an earlier view may have acknowledged it to a client.
+    /// The last update in its log when it came into step. A synchronous primary or a tail answers
+    /// no read until that update is committed, because an earlier view may have acknowledged it to
+    /// a client.
     known_from: Lsn,
     /// When this life of the server began.
     started: Mono,
