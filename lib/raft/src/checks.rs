@@ -57,12 +57,12 @@ impl fmt::Display for Contradiction {
     }
 }
 
-/// The numbers that a step may only raise.
+/// The state at the beginning or the end of a step, which [`Raft::assert_step`] compares.
 #[derive(Clone, Copy)]
 pub(super) struct Marks {
     term: Term,
     commit: Index,
-    /// The generation of the log, while this node leads.
+    /// While this node leads, the generation of its log, which changes only if entries are removed.
     leading: Option<u64>,
 }
 
@@ -73,7 +73,8 @@ impl Raft {
         self.contradiction
     }
 
-    /// Deliberate bugs are left for the checkers of the tests to find.
+    /// Whether the checks are on. They are off with a deliberate bug, which is left for the
+    /// checkers of the tests to find.
     pub(super) fn checks_itself(&self) -> bool {
         self.config.flaws == Flaws::default()
     }
@@ -96,6 +97,7 @@ impl Raft {
         if holds || !self.checks_itself() {
             return;
         }
+        // Some rule is broken. The following lines only find out which, for the message.
         assert!(now.term >= before.term, "expected at least term {}, found {}", before.term.0, now.term.0);
         assert!(
             (before.commit..=last.index).contains(&now.commit),
@@ -132,7 +134,8 @@ impl Raft {
         assert!(configured <= last, "expected a configuration up to {last}, found one at {configured}");
     }
 
-    /// Whether the leader's entries `previous` and `entries` differ from committed ones.
+    /// Whether the leader's entries `previous` and `entries` differ from committed ones. If so, it
+    /// records the contradiction, and the caller drops the message.
     pub(super) fn contradicts_committed(
         &mut self,
         leader: NodeId,
@@ -147,7 +150,8 @@ impl Raft {
         let commit = EntryId { term, index: self.commit };
         // The term of a compacted entry is unknown, but it is at most that of later entries.
         let differs = |id: EntryId| self.log.term(id.index).map_or(id.term > term, |own| own != id.term);
-        // Two leaders of one term have other commands under the same index and term.
+        // The payloads are compared too. After a loss of votes, two leaders of one term can have
+        // different commands under the same index and term.
         let is_other = |entry: &&Entry| {
             differs(entry.id()) || self.log.entry(entry.index).is_some_and(|own| own != *entry)
         };

@@ -1,6 +1,6 @@
 //! Options and limits of a node. All members of a group must use the same election times,
 //! `check_quorum` and `lease_drift_ppm`: the lease of one member relies on the votes that the
-//! others withhold.
+//! others withhold. "Thesis" is Ongaro's dissertation of 2014.
 
 use core::time::Duration;
 
@@ -20,9 +20,9 @@ pub struct Config {
     /// heartbeats only prevent elections, so a few per `election_least` are enough. `None`: as
     /// `heartbeat`.
     pub heartbeat_at_rest: Option<Duration>,
-    /// How long at most a follower waits before it stands for election when its connection to the
-    /// leader broke. The time is drawn evenly. `None`: the normal election timeout. Has no effect
-    /// with leases, which rely on the full timeout.
+    /// The longest wait of a follower before it stands for election when its connection to the
+    /// leader has broken. The time is drawn evenly. `None`: the normal election timeout. Has no
+    /// effect with leases, which rely on the full timeout.
     pub suspicion: Option<Duration>,
     /// Check by a pre-vote that an election could be won before starting one, so that a node that
     /// cannot win does not disturb the others (thesis, section 9.6).
@@ -44,30 +44,32 @@ pub struct Config {
     pub read_retry: Duration,
     /// How often a forwarded read is sent before it is refused.
     pub read_tries_max: u32,
-    /// Reads that may wait at one node.
+    /// The most reads that may wait at one node.
     pub reads_max: usize,
-    /// Bytes of entries in one append, whether a message or a write. A single larger entry goes
-    /// alone. The transport's queue must be able to hold each entry, and each chunk of a snapshot.
+    /// The most bytes of entries in one append, whether a message or a write. A single larger entry
+    /// goes alone. The transport's queue must be able to hold each entry, and each chunk of a
+    /// snapshot.
     pub append_bytes_max: usize,
-    /// Unanswered appends to one follower. Further entries wait and are sent together.
+    /// The most unanswered appends to one follower. Further entries wait and are sent together.
     pub inflight_messages_max: usize,
-    /// Bytes of entries in unanswered appends to one follower.
+    /// The most bytes of entries in unanswered appends to one follower.
     pub inflight_bytes_max: usize,
-    /// Size of one command in bytes.
+    /// The most bytes of one command.
     pub command_bytes_max: usize,
-    /// Bytes of uncommitted entries in a leader's log. Beyond it proposals are refused as
+    /// The most bytes of uncommitted entries in a leader's log. Beyond it proposals are refused as
     /// overloaded.
     pub uncommitted_bytes_max: usize,
-    /// Entries that a compaction keeps for followers that lag.
+    /// The most entries that a compaction keeps for followers that lag.
     pub retained_entries_max: usize,
-    /// Bytes of these entries.
+    /// The most bytes of the entries that it keeps for them.
     pub retained_bytes_max: usize,
-    /// Bytes of entries that a compaction keeps for a follower that is receiving a snapshot or
-    /// catching up after it. Without them each compaction would start its transfer again.
+    /// The most bytes of entries that a compaction keeps for a follower that is receiving a
+    /// snapshot or catching up after it. Without them each compaction would start its transfer
+    /// again.
     pub catch_up_bytes_max: usize,
     /// A learner that lacks more entries than this is not promoted to voter.
     pub promotion_lag_entries_max: u64,
-    /// Number of voters and learners together.
+    /// The most voters and learners together.
     pub members_max: usize,
     /// Deliberate bugs, for tests only.
     #[doc(hidden)]

@@ -1,12 +1,12 @@
 //! How far a peer may raise a number that only rises: a term, a ballot, an incarnation or an index.
 //!
-//! A node that hears of a higher number adopts it, which lets members that were separated meet
-//! again. So a single invalid message with the highest possible number would leave no next one. A
-//! fixed limit does not help: a message with the limit itself is accepted, and the next number is
-//! beyond it.
+//! A node that hears of a higher number adopts it, so that members that were separated agree again.
+//! So a single invalid message with the highest possible number would leave no next one. A fixed
+//! limit does not help: a message with the limit itself is accepted, and the next number is beyond
+//! it.
 //!
 //! Therefore there are two bounds. Up to [`COUNT_MAX`] every number is accepted, whatever the
-//! receiver knows. Above it, where no valid number gets, a number is accepted if it is at most
+//! receiver knows. Above it, where no valid number ever gets, a number is accepted if it is at most
 //! [`LEAP_MAX`] higher than what the receiver knows. So it takes about 2^32 messages to use up all
 //! numbers.
 
@@ -18,8 +18,8 @@ pub const COUNT_MAX: u64 = 1 << 48;
 pub const LEAP_MAX: u64 = 1 << 32;
 
 /// The highest number that a node accepts from a peer if the highest it knows is `known`. A higher
-/// one is invalid. Or it follows invalid numbers that this node has not seen; then it is accepted
-/// once `known` has risen to this bound.
+/// one is either invalid, or its sender has accepted invalid numbers that this node has not seen.
+/// In the second case it is accepted later, once `known` has risen far enough.
 ///
 /// ```
 /// use synod_raft::credible::{COUNT_MAX, LEAP_MAX, credible_max};

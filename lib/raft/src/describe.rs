@@ -50,6 +50,7 @@ impl Describe for Raft {
     }
 
     fn parse_command(name: &str, arguments: &Arguments<'_>) -> Result<Command, TextError> {
+        // The parser has split `x=5` into a key and a value. A proposal is the whole text.
         let command = |(key, value): &(Option<&str>, &str)| {
             Bytes::from(key.map_or_else(|| String::from(*value), |key| format!("{key}={value}")))
         };
@@ -87,6 +88,7 @@ impl Describe for Raft {
         node: NodeId,
         seen: Observed<'_, Self>,
     ) -> Result<(), BrokenInvariant> {
+        // `own` checks Raft's own invariants, and the last line those of any replicated log.
         match seen {
             Observed::Restart { wiped: true } => history.own.wiped(node),
             Observed::Restart { wiped: false } => history.own.restarted(node),
@@ -97,7 +99,8 @@ impl Describe for Raft {
     }
 }
 
-/// Some kinds have two words, so they do not follow from the texts.
+/// The kinds are listed by hand. Some have two words, so they cannot be taken from the first word
+/// of a message's text.
 impl Kinds for Message {
     const KINDS: &'static [&'static str] = &[
         "pre-vote",

@@ -19,7 +19,8 @@
 //! term above [`credible_max`] are therefore dropped. Members can get further apart than that if
 //! one was away while invalid messages raised the term of the others. So a node that has no leader,
 //! and receives a request of such a term, enters the highest term that one message may bring it to.
-//! After a few requests it has caught up. While there is a leader, invalid messages have no effect.
+//! After a few such *leaps* it has caught up. A node that hears its leader leaps only if it could
+//! then accept the message's term.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -36,9 +37,9 @@ use crate::quorum::Tally;
 pub(super) struct HardState {
     /// Whether term or vote changed in memory and are not written yet.
     changed: bool,
-    /// The newest write, until it is durable.
+    /// The newest write of a changed term or vote, until it is durable. All messages wait for it.
     pub pending: Option<Ticket>,
-    /// The newest write.
+    /// The newest write of term and vote, even one that only repeats them. The next start needs it.
     pub written: Ticket,
     /// Term and vote that are durable.
     pub durable: (Term, Option<NodeId>),
@@ -50,8 +51,8 @@ impl HardState {
         HardState { durable: (term, vote), ..HardState::default() }
     }
 
-    /// Records that writes up to `ticket` are durable. Returns whether this includes the newest
-    /// state.
+    /// Records that writes up to `ticket` are durable. Returns whether the pending write is among
+    /// them. `term` and `vote` are the node's current ones.
     pub fn confirm(&mut self, ticket: Ticket, term: Term, vote: Option<NodeId>) -> bool {
         let confirmed = self.pending.is_some_and(|pending| pending <= ticket);
         if confirmed {
@@ -62,7 +63,7 @@ impl HardState {
     }
 }
 
-/// Votes granted and refused, the candidate's own included.
+/// For each voter that has answered, whether it granted its vote. It includes the candidate's own.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
 
 /// This node's last contact with a leader.
@@ -74,9 +75,10 @@ pub(super) struct LeaderContact {
     /// When the current election timeout began: at a leader's last message, or when this node last
     /// started, voted, stood for election or led.
     pub silent_since: Mono,
-    /// The timeout that began at this time has had its random wait.
+    /// The value of `silent_since` for which the random part of the timeout was already drawn.
     drawn_for: Option<Mono>,
-    /// The connection to the leader broke.
+    /// Whether the node stands for election as soon as its timer fires, without the full timeout:
+    /// for example because its connection to the leader broke, or because it has just started.
     pub suspected: bool,
 }
 
@@ -100,6 +102,8 @@ impl Raft {
                 Message::Vote { pre: true, .. } | Message::Voted { pre: true, granted: true, .. } => true,
                 Message::Vote { transfer: false, .. } if self.withholds_votes(cx) => {
                     fx.note("raft.vote_withheld", 1);
+                    // A quiescent leader must send heartbeats again, or the candidate would not
+                    // learn of it.
                     self.wake(cx, fx);
                     false
                 }
@@ -111,6 +115,7 @@ impl Raft {
             };
         }
         if term < self.term {
+            // Requests get `Outdated`, so that their senders learn the newer term.
             match message {
                 Message::Vote { .. } | Message::ReadRequest { .. } => {}
                 // An answer counts for the election that it names, not for the voter's own term.
@@ -124,11 +129,13 @@ impl Raft {
         true
     }
 
-    /// Handles a message whose term is too high to be valid.
+    /// Handles a message whose term is too high to be accepted. The node may instead enter `reach`,
+    /// the highest term that it accepts, so as to catch up in leaps.
     fn on_implausible_term(&mut self, cx: &Context<'_>, message: &Message, fx: &mut Fx) {
         fx.note("raft.nonsense", 1);
         let reach = credible_max(self.term.0);
-        // Another node may have advanced as far as this one could, and then stood for election.
+        // The term would be accepted after one leap. Its sender may have made the same leap as this
+        // node could, and then stood for election.
         let is_next = message.term().0 <= credible_max(reach);
         // Answers do not count, or one member in a far too high term could end every candidacy.
         let is_request = message.is_from_leader() || matches!(message, Message::Vote { .. });
@@ -146,6 +153,7 @@ impl Raft {
         self.config.check_quorum && self.has_live_leader(cx)
     }
 
+    /// Whether this node leads, or believes that its leader is alive.
     fn has_live_leader(&self, cx: &Context<'_>) -> bool {
         let lately = cx.now.since(self.contact.heard) < self.config.election_least;
         if self.config.lease_drift_ppm.is_some() {
@@ -153,9 +161,11 @@ impl Raft {
             return self.is_leader() || lately;
         }
         let is_trusted = || self.leader.is_some() && !self.contact.suspected && (lately || self.quiescent);
+        // The failure detector decides if it has a say, and the fixed timeout otherwise.
         self.is_leader() || self.trusts_leader(cx).unwrap_or_else(is_trusted)
     }
 
+    /// Answers a request for a vote or a pre-vote. The arguments are those of [`Message::Vote`].
     pub(super) fn on_vote(
         &mut self,
         cx: &Context<'_>,
@@ -169,12 +179,13 @@ impl Raft {
         assert!(pre || term == self.term, "expected a request for a vote in {}, found {term}", self.term);
         let is_up_to_date = last >= self.log.last() || self.config.flaws.vote_for_stale_log;
         let is_vote_free = match self.vote {
+            // Only a pre-vote names a later term, and this node has not voted in that one.
             _ if term > self.term => true,
             None => self.leader.is_none(),
             Some(vote) => vote == from,
         };
-        // This is checked here as well, because this node may have entered the term by another
-        // message.
+        // `update_term` withholds votes only for a newer term. So they are withheld here as well,
+        // because this node may have entered the term by another message.
         let withheld = if pre { self.has_live_leader(cx) } else { !transfer && self.withholds_votes(cx) };
         let granted = is_up_to_date && is_vote_free && !withheld && !self.abstains();
         if pre {
@@ -196,6 +207,7 @@ impl Raft {
         }
     }
 
+    /// Counts an answer, if `ballot` is the term of this node's present election or pre-vote.
     pub(super) fn on_voted(
         &mut self,
         cx: &Context<'_>,
@@ -254,6 +266,7 @@ impl Raft {
         self.leader = None;
         self.set_due(None);
         self.emit_role(fx);
+        // A failure detector arms the timer if it has a say. Otherwise the fixed times apply.
         if !self.arm_next_pre_vote(cx, fx) {
             match self.config.suspicion {
                 // Others may notice the broken connection a little later, so ask again soon.
@@ -285,6 +298,7 @@ impl Raft {
         self.hard_state.changed = true;
         self.leader = None;
         self.contact.silent_since = cx.now;
+        // Its own vote counts only once it is durable (`count_own_vote`).
         self.state = State::Candidate(Votes::new());
         fx.note("raft.election", 1);
         self.emit_role(fx);
@@ -422,7 +436,8 @@ impl Raft {
             && self.log.configurations_from(self.commit).any(|configuration| configuration.is_voter(self.me))
     }
 
-    /// Arms the election timer for the rest of `election_least`.
+    /// Arms the election timer as the node's role needs it, or stops it. Usually the timer runs for
+    /// the rest of `election_least`. At a voter, a failure detector may choose the time instead.
     pub(super) fn arm_election(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         self.set_due(None);
         if self.may_be_voter() && self.arm_suspicion(cx, fx) {
@@ -444,9 +459,11 @@ impl Raft {
     }
 
     pub(super) fn on_election_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        // `continue_long_wait` arms the timer again if only a part of a long wait has passed.
         if self.is_leader() || self.quiescent || self.continue_long_wait(fx) {
             return;
         }
+        // How long this node itself has stood still. It is measured only with a failure detector.
         let late = self.overdue(cx.now).unwrap_or_default();
         self.set_due(None);
         if !self.is_promotable() {
@@ -467,6 +484,8 @@ impl Raft {
             return;
         }
 
+        // The three stages of the module's header: the rest of the shortest timeout, a random wait,
+        // and the election.
         let silent = self.silent_for(cx.now);
         let (least, most) = self.election_timeout().into_inner();
         if silent < least {
@@ -480,14 +499,15 @@ impl Raft {
         }
     }
 
-    /// A recovering node is like a learner.
+    /// Whether this node has a leader and no vote, because it is a learner or is recovering.
     fn is_led_learner(&self) -> bool {
         self.leader.is_some()
             && (self.is_recovering() || self.log.configuration().learners.contains(&self.me))
     }
 
-    /// A learner starts no election. But its clients have to learn that it is cut off, as those of
-    /// a voter do. It then waits for the next leader.
+    /// Makes a learner forget its leader after `election_most` of silence, and wait for the next
+    /// one. A learner starts no election, but its clients have to learn that it is cut off, as
+    /// those of a voter do.
     fn forget_silent_leader(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let rest = self.config.election_most.saturating_sub(self.silent_for(cx.now));
         if rest.is_zero() {

@@ -48,13 +48,15 @@ impl Raft {
         }
         let matched = entries.last().map_or(previous.index, |entry| entry.index);
         self.append_new(cx, entries, fx);
+        // A recovering node acknowledges only entries that are committed.
         self.send_matched(from, self.acknowledgeable(matched, commit), fx);
         self.advance_commit(commit.min(matched), fx);
     }
 
-    /// Gives a recovering node without a leader consecutive entries back that its log has had. They
-    /// are ignored unless they begin the log, or it has one of them, or the entry before one with
-    /// the same term.
+    /// Gives a recovering node without a leader back some consecutive entries that its log once
+    /// had, to repair a damaged log. They are ignored unless they are known to continue the log:
+    /// they begin at index 1, or the log has one of them, or it has an entry of the same term right
+    /// before one of them.
     #[doc(hidden)]
     pub fn restore_entries(&mut self, cx: &Context<'_>, entries: &[Entry], fx: &mut Fx) {
         let before = self.marks();
@@ -72,8 +74,9 @@ impl Raft {
         self.finish_step(cx, before, fx);
     }
 
-    /// The entries after the last one that the log has. If it has none of them, those from the
-    /// first one that begins the log or follows an entry of its own term.
+    /// The part of `entries` that continues the log: all after the last one that the log has. If it
+    /// has none of them, the part begins with the first one that has index 1, or that follows a
+    /// logged entry of the same term.
     fn continuation_in<'e>(&self, entries: &'e [Entry]) -> &'e [Entry] {
         if let Some(known) = entries.iter().rposition(|entry| self.log.matches(entry.id())) {
             return &entries[known + 1..];
@@ -87,6 +90,7 @@ impl Raft {
         }
     }
 
+    /// Acknowledges the entries up to `matched`, once they are durable.
     fn send_matched(&mut self, to: NodeId, matched: Index, fx: &mut Fx) {
         let message = Message::Appended { term: self.term, matched };
         self.send_when_durable(matched, to, message, fx);
@@ -109,6 +113,7 @@ impl Raft {
         true
     }
 
+    /// Whether the deliberate bug `append_without_check` accepts entries after a conflicting one.
     fn skips_check(&self, previous: EntryId) -> bool {
         self.config.flaws.append_without_check && self.log.term(previous.index).is_some()
     }
@@ -124,7 +129,7 @@ impl Raft {
             self.truncate_log(index, fx);
         }
         if term < self.log.last().term {
-            // Only the flaw that skips the check above gets here.
+            // Only the flaw `append_without_check` gets here.
             return;
         }
         let before = self.log.configuration_index();
@@ -161,6 +166,7 @@ impl Raft {
         fx: &mut Fx,
     ) {
         self.learn_commit(from, commit, fx);
+        // A follower that agrees to quiesce stops its timer, and does not answer.
         if quiesce && self.quiesce_follower(commit, fx) {
             return;
         }
@@ -169,7 +175,7 @@ impl Raft {
     }
 
     /// Commits up to the leader's commit index. A leader names none beyond the entries that this
-    /// node has acknowledged, so one beyond this log is ignored.
+    /// node has acknowledged, so one beyond this log is recorded as a contradiction, and ignored.
     pub(super) fn learn_commit(&mut self, leader: NodeId, commit: Index, fx: &mut Fx) {
         if self.is_installing_last() {
             return;

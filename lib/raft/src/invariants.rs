@@ -19,18 +19,22 @@ use crate::quorum::Voters;
 /// The part of a group's past that the properties need.
 #[derive(Clone, Debug, Default)]
 pub struct History {
+    /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
     entries: BTreeMap<EntryId, Known>,
     committed: BTreeMap<Index, Committed>,
     nodes: BTreeMap<NodeId, LastSeen>,
-    /// The disks that nodes had before a loss. Their acknowledgements may still be under way.
+    /// The disks that nodes had before they lost data. They still count for majorities, because
+    /// their acknowledgements may still be under way.
     lost: BTreeMap<NodeId, Disk>,
 }
 
 /// An entry that some log contains or contained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Known {
+    /// The term of the entry before it.
     previous: Term,
+    /// A hash of its payload.
     digest: u64,
 }
 
@@ -39,7 +43,7 @@ struct Known {
 struct Committed {
     term: Term,
     digest: u64,
-    /// The term of the node that first reported it.
+    /// The current term of the node that first reported it as committed.
     by: Term,
 }
 
@@ -52,16 +56,19 @@ struct LastSeen {
     role: Role,
     commit: Index,
     last: EntryId,
+    /// The generation of its log, which changes whenever entries are removed from the end.
     generation: u64,
+    /// Its durable term and vote.
     vote: (Term, Option<NodeId>),
     disk: Disk,
 }
 
-/// The entries on a node's disk: all up to `base`, then up to `last` the runs of entries of one
-/// term, by their first index.
+/// The entries on a node's disk. It has all up to `last`, and those up to `base` only in a
+/// snapshot.
 #[derive(Clone, Debug, Default)]
 struct Disk {
     base: Index,
+    /// The first index and the term of each run of entries with one term.
     runs: BTreeMap<Index, Term>,
     last: Index,
 }
@@ -78,6 +85,7 @@ impl Disk {
         id.index <= self.base || self.term(id.index) == Some(id.term)
     }
 
+    /// Records the node's durable entries. `anew` says that earlier ones may have changed too.
     fn update(&mut self, raft: &Raft, anew: bool) {
         let log = raft.log();
         // If the state machine was ahead of the log, the new base leaves a gap after the old runs.
@@ -191,6 +199,7 @@ impl History {
     /// same payload and the same predecessor.
     fn log_matching(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
+        // The entries up to this index were checked in earlier steps.
         let known = match self.living(raft) {
             Some(past) if past.generation == log.generation() => past.last.index,
             _ => log.base().index,
@@ -213,6 +222,7 @@ impl History {
     /// Leader Completeness (paper, figure 3): an entry committed in a term is in the log of every
     /// leader of later terms.
     fn leader_completeness(&self, raft: &Raft) -> Result<(), BrokenInvariant> {
+        // A leader is checked only once, in the step in which it is elected.
         let already =
             self.living(raft).is_some_and(|past| past.role == Role::Leader && past.term == raft.term());
         if raft.role() != Role::Leader || already {
@@ -239,6 +249,7 @@ impl History {
     fn state_machine_safety(&mut self, raft: &Raft) -> Result<(), BrokenInvariant> {
         let log = raft.log();
         let Some(before) = self.living(raft).map(|past| past.commit) else { return Ok(()) };
+        // The last entry that no node had committed before.
         let mut news = None;
         for entry in log.range(before, raft.commit()) {
             let found = Committed { term: entry.term, digest: digest(entry), by: raft.term() };
@@ -326,6 +337,7 @@ impl History {
         Err(BrokenInvariant::new("durability of entries", sentence))
     }
 
+    /// The node as it was last observed, unless it has restarted since.
     fn living(&self, raft: &Raft) -> Option<&LastSeen> {
         self.nodes.get(&raft.id()).filter(|past| past.alive)
     }

@@ -1,4 +1,8 @@
 //! The leader: heartbeats, check-quorum, and the state that it keeps beside its log.
+//!
+//! A *round* is a numbered heartbeat to the followers. It is *confirmed* when a majority has
+//! answered it, which proves that this node still led when it sent the round. Reads and leases rest
+//! on that (`read.rs`). *Check-quorum* makes a leader step down if no majority answers it.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -12,8 +16,8 @@ use super::read_rounds::ReadRounds;
 use super::recovery::RecoveringFollower;
 use super::{Event, Fx, Index, Job, Message, Mode, Payload, Progress, Raft, Refusal, State, Timer};
 
-/// Open rounds are kept only for the times when they were sent. If a majority is silent, the oldest
-/// are useless.
+/// The most unconfirmed rounds whose sending times are kept, for the lease. If a majority is
+/// silent, the oldest are dropped, because they are of no use.
 const OPEN_ROUNDS_MAX: usize = 64;
 
 /// The state that only a leader has.
@@ -33,9 +37,10 @@ pub(super) struct Leader {
     pub open_rounds: VecDeque<OpenRound>,
     /// The newest round that a majority has answered.
     pub confirmed_round: u64,
-    /// When that round was sent. A lease begins there.
+    /// When that round was sent, which is when the lease began. `None` before the first such round.
     pub confirmed_sent: Option<Mono>,
-    /// A successor was sent `TimeoutNow`, so the others may vote for it despite the lease.
+    /// Whether the lease is void for the rest of the term. A successor was sent `TimeoutNow`, so
+    /// the others may vote for it despite the lease.
     pub lease_void: bool,
     /// Reads that wait for a round.
     pub reads: VecDeque<PendingRead>,
@@ -49,7 +54,8 @@ pub(super) struct Leader {
     ///
     /// [`Config::retry`]: super::Config::retry
     pub patience: BTreeMap<NodeId, Duration>,
-    /// The last entry of the append with which each follower is being probed.
+    /// The last entry of the append with which each follower is being probed. It is kept only with
+    /// a failure detector, where a retry sends the append after it instead of repeating it.
     pub probes: BTreeMap<NodeId, Index>,
     /// The followers that have asked for a barrier, until they acknowledge it.
     pub recovering: BTreeMap<NodeId, RecoveringFollower>,
@@ -97,7 +103,8 @@ impl Raft {
         self.arm_leader_timers(fx);
         self.broadcast_appends(cx, fx);
         self.serve_forwarded_reads(cx, fx);
-        // A single voter commits at once, and so does the flaw that does not wait for the disk.
+        // Only a flaw can commit here. Otherwise even a single voter waits until its entry is
+        // durable.
         self.maybe_commit(cx, fx);
     }
 
@@ -146,11 +153,14 @@ impl Raft {
     }
 
     pub(super) fn on_heartbeat_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
+        // How long this node itself has stood still. It is measured only with a failure detector.
         let late = self.overdue(cx.now).unwrap_or_default();
         self.set_due(None);
         let last = self.log.last().index;
         let settled = self.is_settled();
         let Some(leader) = self.as_leader_mut() else { return };
+        // The group is *at rest* if all is committed everywhere, and nothing was appended since the
+        // last heartbeat.
         let at_rest = settled && leader.last_at_heartbeat == last;
         leader.last_at_heartbeat = last;
         if at_rest && self.config.quiesce {
@@ -166,7 +176,8 @@ impl Raft {
         self.set_at_rest(heartbeat > self.config.heartbeat);
         let period = self.config.election_least;
         if self.config.check_quorum && late > period / 2 {
-            // The check may be overdue too, and then could not tell that this node has stood still.
+            // This node has stood still, so its followers had nothing to answer. The check of the
+            // quorum may be overdue too, and would no longer see that. So its period begins again.
             fx.arm(Timer::CheckQuorum, period..=period);
         }
         self.start_round(cx, fx);
@@ -174,11 +185,13 @@ impl Raft {
         self.broadcast_appends(cx, fx);
     }
 
-    /// Starts a round of heartbeats. A node that answers had not left this term.
+    /// Starts a round of heartbeats to all followers. An answer proves that its sender had not left
+    /// this term.
     pub(super) fn start_round(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         self.start_round_among(cx, |_| true, fx);
     }
 
+    /// Starts a round of heartbeats to the followers that `is_asked` accepts.
     pub(super) fn start_round_among(
         &mut self,
         cx: &Context<'_>,
@@ -186,6 +199,7 @@ impl Raft {
         fx: &mut Fx,
     ) {
         let Raft { term, commit, .. } = *self;
+        // Here the flag tells the followers' failure detectors that heartbeats have become slower.
         let quiesce = self.adaptive.as_ref().is_some_and(|adaptive| adaptive.is_at_rest);
         let Some(leader) = self.as_leader_mut() else { return };
         leader.round += 1;
@@ -197,6 +211,7 @@ impl Raft {
 
         let mut heartbeats = Vec::new();
         for (peer, progress) in leader.progress.iter_mut().filter(|(peer, _)| is_asked(**peer)) {
+            // Beyond `matched`, the follower's entries may differ from the committed ones.
             let commit = commit.min(progress.matched);
             progress.commit_told = progress.commit_told.max(commit);
             heartbeats.push((*peer, Message::Heartbeat { term, commit, round, quiesce }));
@@ -219,7 +234,8 @@ impl Raft {
         self.confirm_rounds(cx, fx);
     }
 
-    /// Continues to send entries to a follower that has shown that it is alive.
+    /// Continues to send entries to a follower that has shown that it is alive. If its retry timer
+    /// is armed, that timer does so instead.
     pub(super) fn resume_appends(&mut self, cx: &Context<'_>, follower: NodeId, fx: &mut Fx) {
         let Some(progress) = self.progress_mut(follower).filter(|progress| !progress.watched) else { return };
         if progress.is_idle() {
@@ -261,7 +277,8 @@ impl Raft {
         let has_answered =
             |node| leader.progress.get(&node).is_some_and(|progress| cx.now.since(progress.heard) < period);
         let in_touch = self.voters().decided_by(|node| node == self.me || has_answered(node));
-        // The followers had nothing to answer while this node stood still.
+        // A long overdue heartbeat shows that this node has stood still, so its followers had
+        // nothing to answer.
         if in_touch || self.overdue(cx.now).is_some_and(|late| late > period / 2) {
             fx.arm(Timer::CheckQuorum, period..=period);
         } else {
@@ -286,7 +303,7 @@ impl Raft {
             self.wake(cx, fx);
             self.resend(cx, peer, fx);
             if self.adaptive.is_some() {
-                // The follower's patience may be nearly over.
+                // The follower's failure detector may be about to suspect this leader.
                 self.start_round_among(cx, |follower| follower == peer, fx);
             }
         }
@@ -304,6 +321,7 @@ impl Raft {
         }
     }
 
+    /// Reports once that this leader's first own entry is committed.
     pub(super) fn establish(&mut self, fx: &mut Fx) {
         if let State::Leader(leader) = &mut self.state
             && !leader.established

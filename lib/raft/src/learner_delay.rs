@@ -1,10 +1,10 @@
-//! Entries that wait for company on their way to a learner, in a group of more than five members.
+//! The delay by which a leader of more than five members batches the entries for its learners.
 //!
-//! No commit waits for a learner. To follow a single entry costs it two messages, a write and the
+//! No commit waits for a learner. A single entry costs a learner two messages, a write and the
 //! wake-ups of its threads, and ten entries together cost hardly more. So a leader may hold entries
 //! back for a short time ([`Raft::set_learner_delay`]), and then send them in one append.
 //!
-//! A learner gets its entries at once if somebody waits there: when it asks for a read index, and
+//! A learner gets its entries at once if a client waits there: when it asks for a read index, and
 //! after [`Raft::expedite`]. A learner that catches up is never delayed. The learners see nothing
 //! that a slower network could not have caused.
 
@@ -25,7 +25,8 @@ pub(super) struct DelayedEntries {
     released: Index,
     /// Whether the timer for later entries is armed.
     is_timed: bool,
-    /// The learners at which somebody waits, until they were sent all entries.
+    /// The learners at which a client waits. Each is exempt from the delay until it has been sent
+    /// all entries.
     pub awaited: BTreeSet<NodeId>,
 }
 
@@ -44,8 +45,9 @@ impl Raft {
         self.learner_delay = delay;
     }
 
-    /// Tells a leader that somebody waits at a member. Its entries leave with the next proposal or
-    /// [`Command::Wake`](super::Command::Wake). Returns whether they may be delayed otherwise.
+    /// Tells a leader that a client waits at a member. The member's entries then leave with the
+    /// next proposal or [`Command::Wake`](super::Command::Wake). Returns `false` if they are not
+    /// delayed anyway.
     pub fn expedite(&mut self, member: NodeId) -> bool {
         let is_delayed = self.delays_entries() && self.is_mere_learner(member);
         if is_delayed && let Some(leader) = self.as_leader_mut() {
@@ -58,6 +60,7 @@ impl Raft {
         self.leads_large_group() && !self.learner_delay.is_zero()
     }
 
+    /// Whether a member is a learner, and not also an outgoing voter of a joint configuration.
     fn is_mere_learner(&self, member: NodeId) -> bool {
         let configuration = self.log.configuration();
         configuration.learners.contains(&member) && !configuration.outgoing.contains(&member)
@@ -75,7 +78,8 @@ impl Raft {
             && self.is_mere_learner(peer)
     }
 
-    /// Begins the wait of new entries, or ends it if they are many.
+    /// Begins the wait of new entries, or ends it if they are many. The timer for the wait is
+    /// `Timer::Retry` with the leader's own id.
     pub(super) fn delay_new_entries(&mut self, fx: &mut Fx) {
         let Raft { me, learner_delay: delay, .. } = *self;
         let last = self.log.last().index;
@@ -100,6 +104,7 @@ impl Raft {
     /// Sends a learner the entries that its reads will wait for.
     pub(super) fn expedite_for_read(&mut self, cx: &Context<'_>, reader: NodeId, fx: &mut Fx) {
         let Some(leader) = self.as_leader() else { return };
+        // This is the index at which the read will be served.
         let index = self.commit.max(leader.first);
         if leader.progress.get(&reader).is_some_and(|progress| progress.next <= index)
             && self.expedite(reader)

@@ -25,9 +25,10 @@
 //!   node continues from what it wrote**: `restore.rs`.
 //! - **A linearizable read** needs a round of heartbeats or a lease (thesis, section 6.4):
 //!   `read.rs`. **Leadership can be transferred** (section 3.10): `transfer.rs`. **An idle group
-//!   can stop its heartbeats**: `quiescence.rs`.
+//!   can stop its heartbeats** (*quiesce*): `quiescence.rs`.
 //! - **A node that has lost data** follows without a vote until it has caught up: `recovery.rs`.
-//! - **A failure detector can set the times** of suspicions and elections: `timing.rs`.
+//! - **A failure detector can set the times** after which a leader is suspected and an election is
+//!   repeated: `timing.rs`.
 //! - **A leader of more than five members saves messages**: `read_rounds.rs`, `learner_delay.rs`.
 //!
 //! `log.rs` is the log in memory, `progress.rs` a leader's view of each follower, `wire.rs` the
@@ -216,38 +217,42 @@ pub const SOURCE: &str = include_str!("lib.rs");
 pub struct Raft {
     me: NodeId,
     config: Config,
-    /// The entries that the state machine included when the node started.
+    /// The last entry and the configuration that the state machine included when the node started.
     applied: SnapshotMeta,
     /// See [`Raft::keep_log_behind_state`].
     keeps_log: bool,
     /// See [`Options::leaves_writes_uncut`].
     leaves_writes_uncut: bool,
     term: Term,
-    /// The vote in `term`. Both may be ahead of the disk, whose state `hard_state` has.
+    /// The vote in `term`. Both may be newer than what is on disk, which `hard_state` tracks.
     vote: Option<NodeId>,
     hard_state: HardState,
     log: Log,
-    /// Never beyond the end of the log.
+    /// The commit index, which is never beyond the end of the log.
     commit: Index,
-    /// The leader of `term`, as long as this node counts on it.
+    /// The leader of `term`; `None` if it is unknown, or if this node has given up on it.
     leader: Option<NodeId>,
     state: State,
     contact: LeaderContact,
     forwarded: ForwardedReads,
+    /// The snapshot that this node is receiving from a leader.
     installing: Option<SnapshotInstall>,
     leadership_transfer: Option<LeadershipTransfer>,
     /// The peers whose links the driver has reported as down.
     down: BTreeSet<NodeId>,
-    /// The timers are stopped, because the group is idle.
+    /// Whether the timers are stopped because the group is idle.
     quiescent: bool,
-    /// The write that holds the log's base.
+    /// The write that records the log's *base*, the last entry before the log.
     base_ticket: Ticket,
     pending_forget: Option<PendingForget>,
+    /// See [`Raft::contradiction`].
     contradiction: Option<Contradiction>,
+    /// See [`Raft::set_learner_delay`].
     learner_delay: core::time::Duration,
     recovery: Recovery,
-    /// `None` until [`Raft::set_timing`].
+    /// The state of elections that follow a failure detector; `None` until [`Raft::set_timing`].
     adaptive: Option<Adaptive>,
+    /// The rest of a wait for an election that is too long for one timer.
     long_wait: Option<long_wait::LongWait>,
 }
 
@@ -443,8 +448,9 @@ impl Raft {
 
     /// As `send`, but also waits until the log is durable up to `index`.
     fn send_when_durable(&mut self, index: Index, to: NodeId, message: Message, fx: &mut Fx) {
-        // The state machine has the entries up to the base. But a start may keep the log behind it
-        // (`keep_log_behind_state`), and the leader would take such a log for a damaged one.
+        // The entries up to the log's base are durable in the state machine, but the message still
+        // waits for the write of the base. Otherwise a start with `keep_log_behind_state` could
+        // find a log without acknowledged entries, which looks like a damaged one.
         let base = (index <= self.log.base().index).then_some(self.base_ticket);
         match self.log.ticket_for(index).or(base) {
             Some(ticket) if !self.config.flaws.reply_before_durable => {
@@ -459,7 +465,8 @@ impl Raft {
             fx.note("raft.nonsense", 1);
             return;
         }
-        // A removed learner may seek a leader for ever.
+        // A node without a vote sends `Outdated` to wake a quiescent leader. Only members may wake
+        // it, because a removed learner may keep sending this for ever.
         let is_led = matches!(&self.state, State::Leader(leader) if leader.progress.contains_key(&from));
         if is_led && matches!(message, Message::Outdated { term } if term <= self.term) {
             self.wake(cx, fx);
@@ -468,6 +475,7 @@ impl Raft {
             return;
         }
         if message.is_from_leader() {
+            // `follows` is false only at a recovering node, which then may ask for a barrier.
             let is_accepted = self.on_leader_message(cx, from, &message, fx) && self.follows(from, &message);
             if !is_accepted {
                 return;
@@ -517,7 +525,8 @@ impl Raft {
             Command::Transfer(target) => self.transfer(cx, id, target, fx),
             Command::Configure { voters, learners } => self.configure(cx, id, voters, learners, fx),
             Command::Compact(point) => {
-                // Otherwise a learner might need a snapshot for entries that were held back.
+                // Send the entries that are delayed for learners before they are compacted.
+                // Otherwise a learner might need a snapshot for them.
                 self.release_entries(cx, fx);
                 self.compact(id, &point, fx);
             }
@@ -530,6 +539,7 @@ impl Raft {
             Timer::Heartbeat => self.on_heartbeat_timer(cx, fx),
             Timer::CheckQuorum => self.on_check_quorum_timer(cx, fx),
             Timer::Transfer => self.on_transfer_timer(fx),
+            // With the leader's own id, this timer ends the delay of the entries for learners.
             Timer::Retry(peer) if peer == self.me => self.release_entries(cx, fx),
             Timer::Retry(peer) => self.on_retry_timer(cx, peer, fx),
             Timer::Read if self.is_leader() => self.on_read_round_timer(cx, fx),
@@ -560,6 +570,8 @@ impl Raft {
         } else {
             self.down.insert(peer);
         }
+        // At a node that does not lead, the failure detector handles the link if it has a say, and
+        // `on_leader_link` does otherwise.
         if self.is_leader() {
             self.on_follower_link(cx, peer, up, fx);
         } else if !self.on_adaptive_link(cx, peer, up, fx) && self.leader == Some(peer) {
@@ -567,6 +579,8 @@ impl Raft {
         }
     }
 
+    /// Ends every step. `before` is the state at its beginning, against which the result is
+    /// checked.
     fn finish_step(&mut self, cx: &Context<'_>, before: Marks, fx: &mut Fx) {
         self.maybe_finish_recovery(cx, fx);
         // Writes a new term even if this step sent no message.
@@ -666,6 +680,7 @@ impl Machine for Raft {
                         format_args!("has {matched}, next {next}, {mode}"),
                     );
                 }
+                // The leader waits for the voters that have none of its uncommitted entries.
                 let is_open = self.commit < self.log.last().index;
                 let lacks = |node: &NodeId| {
                     leader.progress.get(node).is_some_and(|progress| progress.matched <= self.commit)

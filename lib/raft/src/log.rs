@@ -5,9 +5,9 @@
 //! uncommitted bytes and by how often the embedding program compacts.
 //!
 //! Two queues record which writes contain which entries. `pending` has the writes that the disk has
-//! not confirmed; the durable index rises as they are. `written` has all writes that contain
-//! entries of the log; older writes may be forgotten. Truncating the log shortens the spans in
-//! both, because a late confirmation does not make a removed entry durable.
+//! not confirmed; the durable index rises as they are confirmed. `written` has all writes that
+//! contain entries of the log; older writes may be forgotten. Truncating the log shortens the spans
+//! in both, because a late confirmation does not make a removed entry durable.
 //!
 //! A compaction can remove tens of thousands of entries, and freeing their memory takes as long as
 //! several rounds of the protocol. So they are set aside and freed in small portions
@@ -22,31 +22,33 @@ use synod_machine::Ticket;
 
 use super::{Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 
-/// How many compacted entries are freed at once: a share of those left, but at least `FREED_MIN`,
-/// so that an idle node finishes, too.
+/// Each step frees one in `FREED_SHARE` of the compacted entries that are left, but at least
+/// `FREED_MIN`, so that an idle node finishes, too.
 const FREED_MIN: usize = 16;
 const FREED_SHARE: usize = 64;
-/// A compaction moves the entries that stay to new memory if it removes this multiple of them, or
-/// if the log has this multiple of the memory that it needs.
+/// A compaction moves the remaining entries to a new allocation if it removes over this many times
+/// as many, or if the log's capacity is over this many times its length.
 const SHRINK_RATIO: usize = 4;
 
 /// The log of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Log {
     base: EntryId,
-    /// Their indices follow the base without a gap, and their terms never fall.
+    /// The entries after the base. Their indices have no gap, and their terms never fall.
     entries: VecDeque<Entry>,
     freed: Compacted,
     /// The sum of [`Entry::bytes`] over `entries`.
     bytes: usize,
-    /// In the order of the log. Never empty: the first is that of the base.
+    /// The configurations in the order of the log. It is never empty, because the first is that of
+    /// the base.
     configurations: VecDeque<ConfigurationFrom>,
-    /// Between the base and the last entry.
+    /// The last durable entry, which is between the base and the last entry.
     durable: Index,
     /// The writes that the disk has not confirmed, the oldest first.
     pending: VecDeque<WriteSpan>,
     /// The writes that contain entries of the log, the oldest first.
     written: VecDeque<WriteSpan>,
+    /// See [`Log::generation`].
     generation: u64,
 }
 
@@ -126,7 +128,7 @@ impl Log {
         fmt::from_fn(move |f| {
             let mut place = 0;
             while let Some(first) = self.entries.get(place) {
-                // Terms never fall, so a long log costs no more than a short one.
+                // Terms never fall, so a binary search finds the end of the run.
                 let end = self.entries.partition_point(|entry| entry.term <= first.term).max(place + 1);
                 let last = &self.entries[end - 1];
                 let space = if place == 0 { "" } else { " " };
@@ -168,7 +170,8 @@ impl Log {
         self.entries.get(usize::try_from(offset).ok()?)
     }
 
-    /// Whether the log contains this entry, and so matches in everything before it.
+    /// Whether the log contains this entry. By Log Matching it then agrees in all earlier entries
+    /// with any other log that does.
     pub fn matches(&self, id: EntryId) -> bool {
         self.term(id.index) == Some(id.term)
     }
@@ -355,12 +358,13 @@ impl Log {
         }
     }
 
-    /// Makes the log begin after `base`. Returns whether it contained `base`; then later entries
-    /// stay.
+    /// Makes the log begin after `base`. Returns whether it contained `base`. If so, the later
+    /// entries stay, and otherwise the log becomes empty.
     pub fn rebase(&mut self, base: SnapshotMeta) -> bool {
         if base.index >= self.base.index && self.matches(base.last_included()) {
             self.compact(base.index);
-            // The log may have begun without a configuration. Otherwise this one is the same.
+            // The log of a joining node began with an empty configuration. For any other log this
+            // changes nothing.
             self.configurations[0] =
                 ConfigurationFrom { index: base.index, configuration: base.configuration };
             return true;
@@ -378,7 +382,8 @@ impl Log {
         }
     }
 
-    /// The lowest base for a compaction that keeps at most so many entries and bytes up to `upto`.
+    /// The lowest base for a compaction that keeps at most `entries_max` entries and `bytes_max`
+    /// bytes of the log up to `upto`.
     pub fn tail_before(&self, upto: Index, entries_max: usize, bytes_max: usize) -> Index {
         let mut index = upto.min(self.last().index);
         let mut bytes = 0usize;

@@ -1,9 +1,11 @@
 //! Waits for an election that a stall of the network has made long.
 //!
-//! Such a wait lasts up to a hundred election timeouts, and the stall may end at any moment. So it
-//! passes in parts. After each part the program can measure again, and the rest shrinks with the
-//! round trip. The share of the disks stays: a candidate's own disk is idle and looks quick, while
-//! those of its voters are still syncing.
+//! With a failure detector ([`Timing`](super::Timing)), the wait grows with the measured round trip
+//! and the time of a sync. It can last up to a hundred election timeouts, but the stall may end at
+//! any moment. So the timer fires after each `election_most`. The embedding program can then
+//! measure again, and the rest of the wait shrinks with the round trip. The share that is due to
+//! slow syncs does not shrink, because a candidate's own disk is idle and looks quick, while those
+//! of its voters are still syncing.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -24,8 +26,8 @@ pub(super) struct LongWait {
 }
 
 impl LongWait {
-    /// The same wait under a newer round trip. It never grows, or a stall would postpone it
-    /// forever.
+    /// This wait, scaled down to a newly measured round trip. It never grows, or a stall would
+    /// postpone its end forever.
     fn revised(self, round_trip: Duration) -> LongWait {
         if round_trip >= self.round_trip {
             return self;
@@ -46,6 +48,7 @@ impl Raft {
             && self.leader.is_none()
             && *wait.end() > self.config.election_most
         {
+            // The machine must know the length to divide it, so it draws it instead of the driver.
             let step = wait.end().saturating_sub(*wait.start()) / LENGTHS;
             let rest = wait.start().saturating_add(step * fx.choose("wait for an election", LENGTHS));
             self.arm_next_part(LongWait { rest, round_trip: timing.round_trip, sync: timing.sync }, fx);

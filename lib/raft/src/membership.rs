@@ -40,6 +40,7 @@ impl Raft {
             fx.reply(id, Reply::Completed);
             return;
         }
+        // A change of learners alone needs no joint phase.
         let direct = present.voters == voters || self.config.flaws.skip_joint;
         let outgoing = if direct { BTreeSet::new() } else { present.voters.clone() };
         self.wake(cx, fx);
@@ -49,6 +50,8 @@ impl Raft {
         self.append_configuration(cx, Configuration { voters, outgoing, learners }, fx);
     }
 
+    /// Refuses a change as `Busy` if it has to wait, and as `Invalid` if the members are not
+    /// allowed or a learner that it promotes lags too far.
     fn may_configure(&self, voters: &BTreeSet<NodeId>, learners: &BTreeSet<NodeId>) -> Result<(), Refusal> {
         let State::Leader(leader) = &self.state else { return Err(Refusal::NotLeader(self.leader)) };
         let present = self.log.configuration();
@@ -155,7 +158,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else { return };
         let voters = &self.log.configuration().voters;
         let candidates = leader.progress.iter().filter(|(peer, _)| voters.contains(peer));
-        // Take the first one among equals, so that every run chooses the same.
+        // `max_by_key` returns the last among equals, so `rev` makes it choose the lowest id.
         let successor = candidates.rev().max_by_key(|(_, progress)| progress.matched).map(|(peer, _)| *peer);
         if let Some(successor) = successor {
             self.send_timeout_now(successor, fx);

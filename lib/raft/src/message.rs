@@ -48,14 +48,15 @@ pub enum Message {
         /// The leader's commit index.
         commit: Index,
     },
-    /// The receiver's log matches the leader's up to `matched`, and is durable up to there.
+    /// The answer to an accepted `Append`: the follower's log matches the leader's up to `matched`,
+    /// and is durable up to there.
     Appended {
         /// The follower's term.
         term: Term,
         /// Index of the last matching entry.
         matched: Index,
     },
-    /// The receiver's log does not contain `previous`.
+    /// The answer to an `Append` whose `previous` entry the follower's log does not contain.
     Rejected {
         /// The follower's term.
         term: Term,
@@ -75,7 +76,8 @@ pub enum Message {
         /// Number of the round.
         round: u64,
         /// The group is idle and the receiver has all entries. With `Config::quiesce` no more
-        /// heartbeats follow until something happens; otherwise the next is one at rest.
+        /// heartbeats follow until something happens; otherwise the next follows only after
+        /// `Config::heartbeat_at_rest`.
         quiesce: bool,
     },
     /// The answer to `Heartbeat`. Its sender had not left `term` when it received the heartbeat.
@@ -134,8 +136,8 @@ pub enum Message {
         /// The leader's term.
         term: Term,
     },
-    /// The receiver sent a message of an older term. A node without a vote also sends this to wake
-    /// a quiescent leader.
+    /// The receiver sent a message of an older term. A learner or a recovering node also sends this
+    /// to wake a leader that has stopped its heartbeats (`Config::quiesce`).
     Outdated {
         /// The sender's term.
         term: Term,
@@ -143,7 +145,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// The term of its sender.
+    /// The term of its sender. A pre-vote names the term after its sender's.
     pub fn term(&self) -> Term {
         match self {
             Message::Vote { term, .. }

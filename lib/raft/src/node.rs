@@ -1,8 +1,8 @@
 //! [`RaftNode`]: Raft with the extensions that need messages or options of their own.
 //!
-//! [`Message`] and [`Config`] describe the protocol of the thesis. Programs match and build them in
-//! full, so they can take no further variant or field. [`PeerMessage`] and [`Options`] contain
-//! them, and can grow.
+//! [`Message`] and [`Config`] describe the protocol of the thesis. They are released, and programs
+//! match and build them exhaustively, so a further variant or field would break those programs.
+//! [`PeerMessage`] and [`Options`] contain them, and can grow.
 
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
@@ -35,9 +35,10 @@ pub struct Options {
     /// Whether the node has lost votes or entries, so that it follows without a vote until it has
     /// caught up. Set this at every start until [`Raft::recovered_at`] has a value.
     pub has_lost_data: bool,
-    /// The first value of [`Raft::set_learner_delay`].
+    /// The initial delay, as for [`Raft::set_learner_delay`].
     pub learner_delay: Duration,
-    /// The first value of [`Raft::set_timing`]. `None`: the times of `config` apply.
+    /// The initial estimates of a failure detector, as for [`Raft::set_timing`]. `None`: the times
+    /// of `config` apply.
     pub timing: Option<Timing>,
     /// A known bug of recovery, for tests.
     #[doc(hidden)]
@@ -93,6 +94,8 @@ impl RaftNode {
         self.with_raft(fx, Raft::drop_first_entry);
     }
 
+    /// Runs `step` on the inner machine. That cannot send a [`RecoveryMessage`] itself, so it
+    /// leaves one in `recovery.outgoing`, which is sent here.
     fn with_raft(
         &mut self,
         fx: &mut Effects<'_, Self>,

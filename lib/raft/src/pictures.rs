@@ -1,4 +1,6 @@
-//! The pictures and sentences of Raft. `docs/teach/pictures.md` explains both.
+//! The pictures that the laboratory draws of a run of Raft, and the sentences that narrate its
+//! steps. Each sentence has a condition on a step, and a text that the condition's `{placeholders}`
+//! fill. `docs/teach/pictures.md` explains both.
 
 use synod_machine::{Picture, Sentence, Tone};
 

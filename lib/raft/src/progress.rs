@@ -27,8 +27,8 @@ pub struct Progress {
     pub heard: Mono,
     /// The commit index that was last sent to the follower.
     pub commit_told: Index,
-    /// When an answer last arrived for something in flight, or something was first sent with
-    /// nothing in flight.
+    /// The time from which a retry is timed: when an answer last arrived for something in flight,
+    /// or something was sent while nothing was in flight, or the last retry was made.
     pub moved: Mono,
     /// Whether the retry timer is armed.
     pub watched: bool,
@@ -72,7 +72,7 @@ struct AppendInFlight {
 pub struct Transfer {
     /// The metadata of the snapshot, known once the first chunk was read.
     pub point: Option<SnapshotMeta>,
-    /// The cursor of the next chunk.
+    /// The position of the next chunk, which only the worker that reads the snapshot understands.
     pub cursor: Bytes,
     /// Whether the worker is reading that chunk.
     pub reading: bool,
@@ -161,7 +161,7 @@ impl Progress {
         news
     }
 
-    /// Whether the follower gets entries, not a snapshot.
+    /// Whether the follower gets entries (in the mode `Probe` or `Replicate`), not a snapshot.
     pub fn mode_is_stream(&self) -> bool {
         !matches!(self.mode, Mode::Snapshot(_))
     }
@@ -173,7 +173,8 @@ impl Progress {
     }
 
     /// As [`Progress::probe`], for a log that begins with `first`. A follower that has never
-    /// answered is probed there before it is sent a snapshot: it may have everything before.
+    /// answered is probed at `first` before it is sent a snapshot, because it may have all
+    /// compacted entries.
     pub fn probe_in(&mut self, first: Index) {
         self.probe();
         if self.matched == Index(0) {
@@ -182,7 +183,7 @@ impl Progress {
     }
 
     /// The follower rejected an append after `previous`. Returns whether the rejection is current,
-    /// so that `next` must be lowered.
+    /// and not a late answer to an earlier append. The caller must then lower `next`.
     pub fn refused(&mut self, previous: Index) -> bool {
         match self.mode {
             Mode::Replicate(_) => previous > self.matched,

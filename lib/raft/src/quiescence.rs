@@ -66,13 +66,15 @@ impl Raft {
         true
     }
 
-    /// Whether this node sends no pre-votes, and its leader may be quiescent without its knowledge.
+    /// Whether this node has to look for a leader that may be quiescent. It knows none, and as a
+    /// learner or a recovering node it sends no pre-votes that would wake one.
     pub(super) fn seeks_leader(&self) -> bool {
         let has_no_vote = self.is_recovering() || self.log.configuration().learners.contains(&self.me);
         self.config.quiesce && self.leader.is_none() && has_no_vote
     }
 
-    /// Wakes the leader with a message that counts for no majority.
+    /// Wakes an unknown leader by sending `Outdated` to all members. That message counts for no
+    /// majority, so a node without a vote may send it.
     pub(super) fn seek_leader(&mut self, fx: &mut Fx) {
         if !self.seeks_leader() {
             return;

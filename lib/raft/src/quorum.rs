@@ -67,9 +67,11 @@ impl<'a> Voters<'a> {
     }
 }
 
+/// The highest value that a majority of one set has reached; `None` for an empty set.
 fn reached_by<T: Ord + Copy>(set: &BTreeSet<NodeId>, value: &impl Fn(NodeId) -> T) -> Option<T> {
     // Memberships are small: up to seven values are sorted without allocating.
     const SMALL: usize = 7;
+    // In ascending order, the values from this index on are those of a bare majority.
     let index = set.len().checked_sub(majority(set.len()))?;
     let mut values = set.iter().map(|node| value(*node));
     if set.len() <= SMALL {

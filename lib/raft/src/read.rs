@@ -31,6 +31,7 @@ use crate::credible::credible_max;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PendingRead {
     reader: Reader,
+    /// The index to read at, which must be committed before the read is served.
     index: Index,
     /// It is served once a majority has answered this round or a later one.
     round: u64,
@@ -76,7 +77,7 @@ struct ReadRequest {
 }
 
 impl ForwardedReads {
-    /// `entropy` keeps the tokens apart from those of earlier runs.
+    /// `entropy` keeps the tokens apart from those of earlier lives.
     pub(super) fn new(entropy: u64) -> Self {
         ForwardedReads { last_token: entropy, ..ForwardedReads::default() }
     }
@@ -125,6 +126,7 @@ impl Raft {
         let reads_max = self.config.reads_max;
         let is_flawed = self.config.flaws.read_without_quorum;
         let Some(leader) = self.as_leader_mut() else { return };
+        // Until its own first entry is committed, a leader's commit index may be too low.
         let index = commit.max(leader.first);
         if (leased && leader.established) || is_flawed {
             fx.note("raft.lease_read", u64::from(leased));
@@ -137,6 +139,7 @@ impl Raft {
             }
             return;
         }
+        // The follower's request takes the place of a round, if the two are a majority.
         if let Reader::Follower { node, .. } = reader
             && index <= commit
             && self.completes_majority(node)
@@ -146,6 +149,8 @@ impl Raft {
             return;
         }
         let Some(leader) = self.as_leader_mut() else { return };
+        // If earlier reads wait for a round, `serve_reads` starts the next one when that is
+        // confirmed.
         let is_round_open = leader.round > leader.confirmed_round && !leader.reads.is_empty();
         let round = leader.round + 1;
         leader.reads.push_back(PendingRead { reader, index, round });
@@ -189,7 +194,7 @@ impl Raft {
         }
     }
 
-    /// Whether a majority still withholds its votes for this leader.
+    /// Whether a majority still withholds its votes from other candidates.
     fn holds_lease(&self, cx: &Context<'_>) -> bool {
         let Some(lease) = self.config.lease() else { return false };
         let Some(leader) = self.as_leader() else { return false };
@@ -244,6 +249,7 @@ impl Raft {
         self.request_read(fx);
     }
 
+    /// Repeats a follower's unanswered request, or refuses all its reads after too many tries.
     pub(super) fn on_read_timer(&mut self, fx: &mut Fx) {
         let tries_max = self.config.read_tries_max;
         let Some(request) = &mut self.forwarded.in_flight else { return };

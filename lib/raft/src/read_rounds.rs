@@ -23,7 +23,8 @@ use super::{Fx, Raft, State, Timer};
 
 /// The most members of a group whose leader sends everything to all of them at once.
 const SMALL_GROUP_MAX: usize = 5;
-/// The time from one round to the next, for each follower but the first that the round serves.
+/// The pause after a round grows by this for each request of a follower that the round serves,
+/// except the first.
 const PAUSE_PER_REQUEST: Duration = Duration::from_micros(100);
 /// A round is late after the heartbeat interval divided by this.
 const LATE_DIVISOR: u32 = 10;
@@ -50,6 +51,7 @@ impl Raft {
         }
     }
 
+    /// Whether this node leads more than `SMALL_GROUP_MAX` members. `progress` lacks the leader.
     pub(super) fn leads_large_group(&self) -> bool {
         self.as_leader().is_some_and(|leader| leader.progress.len() >= SMALL_GROUP_MAX)
     }
@@ -73,7 +75,7 @@ impl Raft {
         }
 
         let forwarded = leader.reads.iter().filter(|read| read.is_forwarded()).count();
-        // A follower may have repeated its request.
+        // A follower may have repeated its request, so at most one counts for each follower.
         let requests = forwarded.min(leader.progress.len());
         leader.read_rounds.pause_end = cx.now + PAUSE_PER_REQUEST * (requests as u32).saturating_sub(1);
 
@@ -83,7 +85,7 @@ impl Raft {
         self.start_round_among(cx, |peer| asked.contains(&peer), fx);
     }
 
-    /// The pause is over, or the round is late.
+    /// Begins the next round if the pause is over, or asks all voters if the open round is late.
     pub(super) fn on_read_round_timer(&mut self, cx: &Context<'_>, fx: &mut Fx) {
         let Some(leader) = self.as_leader().filter(|leader| !leader.reads.is_empty()) else { return };
         if leader.round <= leader.confirmed_round {

@@ -11,7 +11,7 @@
 //! 3. It has recovered when the barrier is committed, and is durable in its own log.
 //!
 //! By rule 1 a majority has the barrier without this node. All that the node acknowledged before
-//! its loss lies before the barrier, so it has these entries again. A candidate that got its
+//! its loss lies before the barrier, so it has these entries again. A candidate that got the node's
 //! forgotten vote has a log without the barrier, and that majority refuses it. So a second vote in
 //! the same term does no harm. Asking a majority for its term would not be enough, since that
 //! leaves such a candidate able to win.
@@ -67,12 +67,16 @@ pub(super) struct Recovery {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 enum Stage {
+    /// The node was started without a loss of data.
     #[default]
     Sound,
     Recovering {
+        /// The random number of this start, which ties a barrier to it.
         nonce: u64,
+        /// The barrier that a leader has named, which may be of an earlier term.
         barrier: Option<EntryId>,
     },
+    /// The node has caught up with the barrier at this index.
     Recovered(Index),
 }
 
@@ -81,11 +85,13 @@ enum Stage {
 pub(super) struct RecoveringFollower {
     nonce: u64,
     barrier: Index,
-    /// It takes the place of [`Progress::heard`], by which a follower counts as a vote in touch.
+    /// When it last answered. This is kept apart from [`Progress::heard`], by which the leader
+    /// decides whether it still has a majority.
     heard: Mono,
 }
 
 impl Raft {
+    /// Marks the node as recovering, before its start. `start_recovery` then draws the nonce.
     pub(super) fn begin_recovery(&mut self) {
         self.recovery.stage = Stage::Recovering { nonce: 0, barrier: None };
     }
@@ -133,7 +139,9 @@ impl Raft {
         barrier.filter(|entry| entry.term == self.term)
     }
 
-    /// Whether to process a message of the leader. The commit index of a heartbeat is not safe to
+    /// Whether to process a message of the leader. A recovering node takes only appends and
+    /// snapshots, and only once it knows its barrier. Until then it answers them with a request for
+    /// the barrier, as it answers every heartbeat. The commit index of a heartbeat is not safe to
     /// use: it rests on acknowledgements of entries that this node may have lost.
     pub(super) fn follows(&mut self, leader: NodeId, message: &Message) -> bool {
         let Stage::Recovering { nonce, .. } = self.recovery.stage else { return true };
@@ -182,10 +190,13 @@ impl Raft {
         let Some(leader) = self.as_leader().filter(|leader| leader.progress.contains_key(&from)) else {
             return;
         };
+        // A repeated request gets its earlier barrier. A new nonce means a new start, which needs a
+        // new one.
         let known = leader.recovering.get(&from).filter(|follower| follower.nonce == nonce);
         let known = known.map(|follower| follower.barrier);
         if known.is_none() && self.leadership_transfer.is_some() {
-            // The successor would lack the new entry. The request comes again.
+            // The leadership is being transferred, and the successor would lack the new entry. The
+            // request comes again.
             return;
         }
         self.wake(cx, fx);
