@@ -5,7 +5,8 @@ use alloc::format;
 use alloc::string::String;
 use core::time::Duration;
 
-/// Options and limits of a member. All members of a group must have the same.
+/// Options and limits of a member. All members of a group must have the same. In the formulas, `n`
+/// is the number of members that are alive or suspected. Sections are those of SWIM's paper.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// Length of a protocol period, in which each member probes one other.
@@ -21,31 +22,35 @@ pub struct Config {
     pub suspicion: bool,
     /// A suspect has `alpha · log10(n)` periods to refute.
     pub alpha: u32,
-    /// With [`Lifeguard::suspicion`] a suspicion begins with `beta` times as long.
+    /// With [`Lifeguard::suspicion`], the timeout of a suspicion is at first `beta` times as long.
     pub beta: u32,
-    /// Independent confirmations that shorten it to `alpha · log10(n)` periods (Lifeguard's `K`).
+    /// The number of independent confirmations that shorten that timeout to `alpha · log10(n)`
+    /// periods (Lifeguard's `K`).
     pub confirmations: u32,
-    /// The highest value of the local health score (Lifeguard's `S`).
+    /// The highest value of the local health score (Lifeguard's `S`). A score of 0 is healthy, and
+    /// each point lengthens the timeout and the period of a probe by their configured values.
     pub health_max: u32,
     /// Each member sends a rumour `lambda · ceil(log10(n + 1))` times.
     pub lambda: u32,
-    /// Rumours in one message. With too few, refutations come late when many members are slow.
+    /// The most rumours in one message. With too few, refutations come late when many members are
+    /// slow.
     pub rumours_max: usize,
     /// Gossip in addition to probes. `None`: rumours travel only with probes, as in the paper.
     pub gossip: Option<Gossip>,
     /// How often a member compares its table with another's. `None`: never.
     pub sync_interval: Option<Duration>,
-    /// Members of a table in one message.
+    /// The most entries of a table in one message. A larger table is sent in parts.
     pub sync_members_max: usize,
     /// How long failed and departed members are remembered.
     pub forget_after: Duration,
-    /// Members in a table. Further ones are ignored.
+    /// The most members in a table. Further ones are ignored.
     pub members_max: usize,
-    /// Length of a member's metadata in bytes.
+    /// The most bytes of a member's metadata.
     pub metadata_bytes_max: usize,
-    /// Pings for other members in progress at a time.
+    /// The most pings that a helper has in progress for other members. Further requests are
+    /// ignored.
     pub relays_max: usize,
-    /// Incarnations reserved by one write.
+    /// The number of incarnations that one write to the disk reserves.
     pub reservation: u64,
     /// The parts of Lifeguard that are used.
     pub lifeguard: Lifeguard,

@@ -31,6 +31,7 @@ impl Describe for Swim {
     type Config = Setup;
     type History = History;
 
+    /// A member is *suspicious* while it suspects another one.
     const ROLES: &'static [(char, &'static str)] =
         &[('s', "starting"), ('?', "suspicious"), ('x', "leaving")];
 
@@ -126,6 +127,7 @@ fn with(rumours: &[Rumour]) -> impl Display {
     fmt::from_fn(move |f| if rumours.is_empty() { Ok(()) } else { write!(f, " {}", few(rumours, SHOWN_MAX)) })
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self::Ping { rumours, .. } => "ping{}", with(rumours);

@@ -30,11 +30,12 @@ impl History {
     /// Observes a member after a step.
     ///
     /// # Errors
-    /// The name of the property that does not hold, and a sentence.
+    /// The name of the property that does not hold, and a sentence that describes the violation.
     pub fn observe(&mut self, member: &Swim) -> Result<(), (&'static str, String)> {
         self.one_metadata(member).map_err(|sentence| (ONE_METADATA, sentence))?;
         let changed = member.table().changed_since(self.past.get(&member.id()));
-        // The table with which a member starts is given to it, and may name members that start later.
+        // The first table of a member comes from its configuration, and may name members that start
+        // later. So it is not compared with their announcements.
         if member.phase() != Phase::Starting || self.past.contains_key(&member.id()) {
             self.owners_alone(member, &changed).map_err(|sentence| (OWNERS_ALONE, sentence))?;
         }
@@ -52,6 +53,8 @@ impl History {
         }
         let node = member.id();
         let incarnation = member.incarnation();
+        // The metadata in its own entry is what it has announced. `Swim::metadata` may be newer,
+        // and still wait for an incarnation to be reserved.
         let table = member.table().get(node).map(|own| own.metadata.clone()).unwrap_or_default();
         let first = self.announced.entry((node, incarnation)).or_insert_with(|| table.clone());
         if *first == table {
@@ -64,12 +67,15 @@ impl History {
 
     /// Only its owner raises an incarnation (paper, section 4.2).
     fn owners_alone(&self, member: &Swim, changed: &[&Member]) -> Result<(), String> {
+        // Incarnation 0 is never announced: members have it in the tables that they start with.
         for known in changed.iter().filter(|known| known.incarnation > Incarnation(0)) {
             let me = member.id();
             let Member { node, incarnation, metadata, .. } = known;
             let Some(announced) = self.announced.get(&(*node, *incarnation)) else {
                 return Err(format!("{me} knows {node} in {incarnation}, which {node} never announced"));
             };
+            // Other claims carry no metadata, so their entries may have that of an older
+            // incarnation.
             if known.state == State::Alive && announced != metadata {
                 return Err(format!(
                     "{me} knows {node} in {incarnation} with {metadata:?}, where it announced {announced:?}"
@@ -110,7 +116,8 @@ pub const SUSPECTS_HAVE_A_DEADLINE: &str = "suspects have a deadline";
 /// Violated if the local health score exceeds [`health_max`](super::Config::health_max).
 pub const HEALTH_WITHIN_BOUNDS: &str = "local health within bounds";
 
-/// The properties of [`History::observe`]: name, sentence, source.
+/// The properties that [`History::observe`] checks. Each has its name, its statement, and the
+/// section of the paper that it comes from.
 pub const PROPERTIES: &[(&str, &str, &str)] = &[
     (ONE_METADATA, "an incarnation stands for one announcement, even across restarts", "SWIM, 4.2"),
     (OWNERS_ALONE, "every incarnation in a table was announced by its owner", "SWIM, 4.2"),

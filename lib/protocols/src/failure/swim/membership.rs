@@ -1,4 +1,8 @@
 //! How a member processes rumours about others, and refutes those about itself.
+//!
+//! A claim overrides an entry of the table if it is about a higher incarnation, or about the same
+//! incarnation and a later state (Alive < Suspect < Failed < Left). So a member refutes a claim by
+//! announcing itself with a higher incarnation, which it must first have reserved on disk.
 
 use alloc::vec::Vec;
 
@@ -18,7 +22,9 @@ impl Swim {
 
     /// Processes a rumour. If it overrides what is known, this member spreads it, too.
     pub(super) fn on_rumour(&mut self, rumour: Rumour, cx: &Context<'_>, fx: &mut Fx) {
-        // A member could not refute a claim about the highest possible incarnation.
+        // An implausibly high incarnation is dropped, because a member could not refute a claim
+        // about the highest possible one. For an unknown member, the own incarnation is the
+        // yardstick.
         let known = self.table.get(rumour.node).map_or(self.incarnation, |member| member.incarnation);
         if rumour.incarnation.0 > credible_max(known.0) {
             fx.note("swim nonsense", 1);
@@ -48,7 +54,8 @@ impl Swim {
             return;
         }
         match rumour.claim {
-            // The member announced itself before others could make claims about this incarnation.
+            // The announcement of this incarnation arrives after a claim that overrides it. The
+            // state stays, but only the announcement has the metadata.
             Claim::Alive { metadata } if known.state != State::Alive => {
                 let member = Member { metadata, ..known.clone() };
                 self.put(member);
@@ -58,7 +65,7 @@ impl Swim {
         }
     }
 
-    /// Claims that a member did not answer.
+    /// Claims that `node` did not answer a probe of the member `by`.
     pub(super) fn claim_unresponsive(&mut self, node: NodeId, by: NodeId, cx: &Context<'_>, fx: &mut Fx) {
         let Some(known) = self.table.get(node) else { return };
         let claim = if self.config.suspicion { Claim::Suspect { by } } else { Claim::Failed { by } };
@@ -79,6 +86,7 @@ impl Swim {
         if self.table.get(node).is_some_and(|member| !member.state.is_present()) {
             self.rumours.remove(node);
             let is_renumbered = self.table.forget(node);
+            // The current pass of probes refers to the old slots. An empty order starts a new one.
             if is_renumbered {
                 self.order = Permutation::default();
             }
@@ -136,7 +144,8 @@ impl Swim {
         self.spread(rumour, fx);
     }
 
-    /// Starts the timeout of a suspect. `by` is the suspect itself if the accuser is not known.
+    /// Starts the timeout of a suspect. `by` is the accuser, or the suspect itself if the accuser
+    /// is not known. `is_news` is false if an earlier incarnation was suspected already.
     fn suspect(&mut self, node: NodeId, by: NodeId, is_news: bool, cx: &Context<'_>, fx: &mut Fx) {
         let present = self.table.present();
         let (least, most) = self.config.suspicion_bounds(present);
@@ -156,7 +165,8 @@ impl Swim {
         }
     }
 
-    /// Another member suspects the same one.
+    /// Counts `by` as a further accuser of the suspect `node`, which may shorten the timeout. As in
+    /// `suspect`, `by` is the suspect itself if the accuser is not known.
     fn confirm(&mut self, node: NodeId, by: NodeId, cx: &Context<'_>, fx: &mut Fx) {
         let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
         if by != node && suspicion.confirm(by) {
@@ -185,6 +195,7 @@ impl Swim {
             return;
         }
 
+        // Having been suspected is a sign that this member is slow itself (Lifeguard).
         if self.phase == Phase::Member && rumour.claim.state() != State::Alive {
             self.health.worsen(1);
             fx.note("swim refutations", 1);
@@ -194,8 +205,8 @@ impl Swim {
         self.raise_incarnation(if flawed { self.incarnation } else { above }, fx);
     }
 
-    /// Announces this member with an incarnation of at least `least`, once that is reserved on
-    /// disk. Returns the incarnation.
+    /// Announces this member with an incarnation of at least `least`: at once if that is reserved
+    /// on disk, and otherwise from `on_durable`. Returns the incarnation.
     pub(super) fn raise_incarnation(&mut self, least: Incarnation, fx: &mut Fx) -> Incarnation {
         let wanted = self.reserve.wanted.map_or(least, |wanted| wanted.max(least));
         if wanted <= self.reserve.upto || self.config.flaws.forgetful_incarnation {
@@ -214,6 +225,8 @@ impl Swim {
         wanted
     }
 
+    /// Completes a reservation whose write is durable, and makes the announcement that waited for
+    /// it.
     pub(super) fn on_durable(&mut self, durable: Ticket, fx: &mut Fx) {
         let Some(Reservation { ticket, upto }) = self.reserve.pending else { return };
         if ticket > durable {
@@ -222,12 +235,15 @@ impl Swim {
 
         self.reserve.pending = None;
         self.reserve.upto = upto;
+        // A restart needs only the highest reservation.
         fx.forget(ticket);
         if let Some(wanted) = self.reserve.wanted.take() {
             self.raise_incarnation(wanted, fx);
         }
     }
 
+    /// Spreads the claim that this member is alive. The incarnation must be reserved. The first
+    /// announcement makes a starting node a member.
     fn announce(&mut self, incarnation: Incarnation, fx: &mut Fx) {
         if matches!(self.phase, Phase::Leaving(_) | Phase::Left) {
             return;
@@ -269,6 +285,8 @@ impl Swim {
         }
     }
 
+    /// Adds or replaces an entry of the table. If that renumbers the slots, the current pass of
+    /// probes ends, because it refers to the old ones.
     pub(super) fn put(&mut self, member: Member) {
         let is_renumbered = self.table.put(member);
         if is_renumbered {

@@ -156,6 +156,7 @@ pub const SOURCE: &str = include_str!("mod.rs");
 pub struct Swim {
     me: NodeId,
     config: Config,
+    /// The members that it asks for their tables when it starts, until any member has sent one.
     seeds: Vec<NodeId>,
     phase: Phase,
     table: Table,
@@ -163,29 +164,33 @@ pub struct Swim {
     incarnation: Incarnation,
     metadata: Bytes,
     reserve: Reserve,
+    /// The slots of the table that are still to be probed in the current pass.
     order: Permutation,
+    /// The probe of the current period; `None` if there is no member to probe.
     probe: Option<Probe>,
-    /// Number of the last ping, sent for this member or for others.
+    /// The number of the last ping, whether it was for an own probe or on behalf of another member.
     probes: u64,
+    /// The pings on behalf of other members that await an answer, by their number.
     relays: BTreeMap<u64, IndirectPing>,
+    /// The running timeout of each suspect.
     suspicions: BTreeMap<NodeId, Suspicion>,
     rumours: Rumours,
     /// Whether the timer of the next round of gossip is armed.
     gossiping: bool,
-    /// No other member has sent its table yet.
+    /// Whether no other member has sent its table yet.
     alone: bool,
     /// Whether the table was sent to a stranger in this period.
     has_met: bool,
     health: LocalHealth,
 }
 
-/// Incarnations that may be used without another write.
+/// The incarnations that are reserved on disk, and so may be announced without another write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Reserve {
     /// The highest one that may be used now.
     upto: Incarnation,
     pending: Option<Reservation>,
-    /// The incarnation to announce once it may be used.
+    /// An incarnation above `upto` that is to be announced as soon as it is reserved.
     wanted: Option<Incarnation>,
 }
 
@@ -303,7 +308,8 @@ impl Swim {
         self.table.present().max(1)
     }
 
-    /// A random present member, except this one and those in `except`.
+    /// A random present member, except this one and those in `except`. `label` names the choice for
+    /// the driver.
     fn choose_member(&self, label: &'static str, except: &[NodeId], fx: &mut Fx) -> Option<NodeId> {
         let slots = self.table.slots();
         if slots == 0 {
@@ -328,9 +334,12 @@ impl Swim {
     }
 
     fn start(&mut self, saved: &[Write], fx: &mut Fx) {
+        // An earlier life may have used every incarnation that it reserved, so this one begins
+        // above them all.
         let before = saved.iter().map(|Write::Reserve(upto)| *upto).max().unwrap_or_default();
         let before = if self.config.flaws.forgetful_incarnation { Incarnation::default() } else { before };
-        // Begin at a random number: answers to pings before a restart may still arrive.
+        // Pings are numbered from a random start, because answers to pings before a restart may
+        // still arrive. The shift leaves room to count up.
         self.probes = fx.entropy() >> 1;
         self.reserve.upto = before;
         self.raise_incarnation(before.next(), fx);
@@ -371,7 +380,7 @@ impl Machine for Swim {
             Input::Receive { from, message } if from != self.me => self.receive(from, message, cx, fx),
             Input::Fire(timer) => self.fire(timer, cx, fx),
             Input::Command { id, command } => self.command(id, command, fx),
-            // A member without seeds is told by its driver whom it has found.
+            // A member without seeds learns of others from its driver, which reports connections.
             Input::Link { peer, up: true } if self.seeds.is_empty() => self.meet(peer, fx),
             // Otherwise connections do not matter: pings may be datagrams.
             Input::Receive { .. } | Input::Link { .. } => {}
@@ -380,7 +389,8 @@ impl Machine for Swim {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The largest group in which a picture gets each member's belief about each other.
+        /// The largest group in which the pictures get the state of every member. In a larger one
+        /// they get only the listed members, which are not alive.
         const BELIEFS_MAX: usize = 8;
 
         view.text("phase", alloc::format!("{:?}", self.phase).to_lowercase());
@@ -400,6 +410,7 @@ impl Machine for Swim {
         view.list("suspicions", self.suspicions.keys().take(LISTED_MAX));
         view.show("rumours", self.rumours.len());
         view.show("local health", self.health.score());
+        // Entries whose names begin with `_` are only for `pictures/failure.rs`.
         if self.config.flaws.refute_without_incarnation {
             view.text("_bug", "no-incarnations");
         }
@@ -424,7 +435,7 @@ impl Machine for Swim {
     }
 }
 
-/// Members that `inspect` lists.
+/// The most members in a list that `inspect` shows.
 const LISTED_MAX: usize = 16;
 
 impl Swim {

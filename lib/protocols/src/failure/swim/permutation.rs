@@ -1,4 +1,5 @@
-//! A random permutation of the members that needs no list.
+//! The order in which a member probes the slots of its table: a random permutation that needs no
+//! list.
 //!
 //! A shuffled list would take memory for all members at each member, and as much time for each new
 //! order. This is a keyed permutation instead: a Feistel network over the next power of four,
@@ -6,13 +7,15 @@
 //! Arbitrary Finite Domains", 2002). The next element takes a few multiplications, and the state is
 //! three numbers.
 
+/// The rounds of the Feistel network.
 const ROUNDS: u64 = 6;
 
-/// The numbers `0..slots`, each once, in random order.
+/// The numbers `0..slots`, each once, in random order. The default is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Permutation {
     key: u64,
     slots: u32,
+    /// How many numbers were returned so far.
     taken: u32,
 }
 
@@ -43,6 +46,7 @@ impl Iterator for Permutation {
 
 /// Permutes the numbers below the smallest power of four that is at least `slots`.
 fn permute(key: u64, slots: u32, index: u32) -> u32 {
+    // The bits of the highest slot, at least one for each half of the network.
     let bits = (32 - slots.saturating_sub(1).leading_zeros()).max(2);
     let half = bits.div_ceil(2);
     let mask = (1_u64 << half) - 1;

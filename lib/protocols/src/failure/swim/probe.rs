@@ -1,4 +1,11 @@
 //! Probing one member per period, and pinging others on request.
+//!
+//! A member pings its *target*. If no ack comes in time, it asks some *helpers* to ping the target
+//! too, and they pass the ack on. If the period ends without one, it suspects the target.
+//!
+//! With Lifeguard, a helper that gets no ack says so with a *nack*. A member that does not even
+//! hear its helpers is probably slow itself. Its local health score then rises, and `health.scale`
+//! lengthens its timeouts.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,11 +22,13 @@ const NACK_AFTER_PERCENT: u32 = 80;
 /// The probe of the current period.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Probe {
+    /// The number of the ping, which acks and nacks repeat.
     pub number: u64,
     pub target: NodeId,
     pub since: Mono,
     pub answered: bool,
-    /// Helpers that have not answered.
+    /// The helpers that have not sent a nack. It is empty once the target has answered, and if no
+    /// nacks were asked for.
     pub silent: Vec<NodeId>,
 }
 
@@ -27,6 +36,7 @@ pub(super) struct Probe {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct IndirectPing {
     requester: NodeId,
+    /// The requester's number of its probe. The helper's own ping has another number.
     probe: u64,
     target: NodeId,
     /// Whether the nack was sent, or none is wanted.
@@ -47,6 +57,7 @@ impl Swim {
             && !probe.answered
         {
             fx.note("swim probes without answer", 1);
+            // The probe counts once against this member's health, and so does each silent helper.
             self.health.worsen(1 + probe.silent.len() as u32);
             self.claim_unresponsive(probe.target, self.me, cx, fx);
         }
@@ -64,6 +75,7 @@ impl Swim {
         fx.arm(Timer::Period, period..=period);
     }
 
+    /// The member to probe next; `None` if no other member is present.
     fn next_target(&mut self, fx: &mut Fx) -> Option<NodeId> {
         if self.config.order == ProbeOrder::Random {
             return self.choose_member("swim probe", &[], fx);
@@ -90,6 +102,7 @@ impl Swim {
         let period = self.config.period;
         let timeout = self.config.timeout;
         let wants_nack = self.config.lifeguard.probe;
+        // Helpers have the rest of the period.
         let patience = wants_nack.then(|| self.health.scale(period - timeout));
         for helper in &helpers {
             let rumours = self.rumours_for(*helper, false);
@@ -100,7 +113,8 @@ impl Swim {
         }
     }
 
-    /// Pings `target` on behalf of `requester`.
+    /// Pings `target` on behalf of `requester`. `patience` is how long the requester waits, or
+    /// `None` if it wants no nack.
     pub(super) fn on_ping_request(
         &mut self,
         requester: NodeId,
@@ -110,7 +124,7 @@ impl Swim {
         fx: &mut Fx,
     ) {
         if target == self.me {
-            // The target is this member.
+            // A member that is asked to ping itself answers at once.
             let rumours = self.rumours_for(requester, false);
             fx.send(requester, Message::Ack { probe, rumours });
             return;
@@ -125,9 +139,11 @@ impl Swim {
         let rumours = self.rumours_for(target, self.config.lifeguard.buddy);
         fx.send(target, Message::Ping { probe: number, rumours });
 
+        // No requester waits longer than a period at the worst local health.
         let longest = self.config.period * (self.config.health_max + 1);
         let wanted = patience.unwrap_or(self.config.period).min(longest);
         let wants_nack = patience.is_some();
+        // The time until the nack or, if none is wanted, until the helper gives up.
         let first = if wants_nack { wanted * NACK_AFTER_PERCENT / 100 } else { wanted };
         let relay =
             IndirectPing { requester, probe, target, is_nacked: !wants_nack, after_nack: wanted - first };
@@ -144,7 +160,8 @@ impl Swim {
             probe.answered = true;
             probe.silent.clear();
             if self.health.score() > 0 {
-                // The longer period was for the answer. Go on at the usual pace.
+                // Poor health has lengthened this period only to wait for the ack. With the ack
+                // here, the period ends at its usual time.
                 let rest = self.config.period.saturating_sub(cx.now.since(probe.since));
                 fx.arm(Timer::Period, rest..=rest);
             }
@@ -157,7 +174,7 @@ impl Swim {
         }
     }
 
-    /// A helper has answered, though the target has not.
+    /// Notes that a helper has answered, though the target has not.
     pub(super) fn on_nack(&mut self, helper: NodeId, number: u64) {
         if let Some(probe) = &mut self.probe
             && probe.number == number
@@ -179,9 +196,9 @@ impl Swim {
         fx.arm(Timer::Nack(number), relay.after_nack..=relay.after_nack);
     }
 
-    /// The rumours for a message to `to`. If that member is considered failed or left, the first
-    /// one is this claim about itself, so that it can refute it. With `buddy` this holds for a
-    /// suspicion, too.
+    /// The rumours for a message to `to`. If that member is considered to have failed or left, the
+    /// first one is this claim, so that it can refute it. With `buddy` (Lifeguard's Buddy System) a
+    /// suspect learns of its suspicion in the same way.
     pub(super) fn rumours_for(&mut self, to: NodeId, buddy: bool) -> Vec<Rumour> {
         let mut rumours = Vec::new();
         if let Some(member) = self.table.get(to)

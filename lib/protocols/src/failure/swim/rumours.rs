@@ -15,13 +15,16 @@ use super::types::Rumour;
 /// The place of a rumour in the order of sending: the least often sent first, then the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Rank {
+    /// The number of messages that have carried the rumour.
     sent: u32,
+    /// The value of `Rumours::heard` when the rumour was added.
     heard: Reverse<u64>,
 }
 
 /// The rumours that are still spread.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Rumours {
+    /// The rumour about each member, with its place in `order`.
     known: BTreeMap<NodeId, (Rank, Rumour)>,
     /// The members in `known`, in the order in which their rumours are sent.
     order: BTreeSet<(Rank, NodeId)>,

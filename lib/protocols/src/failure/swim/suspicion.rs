@@ -17,6 +17,7 @@ pub struct Suspicion {
     since: Mono,
     least: Duration,
     most: Duration,
+    /// The `k` of the formula. With 0, confirmations do not count and the timeout is `least`.
     needed: u32,
     /// The members that suspect it by their own probes. The first one raised the suspicion.
     accusers: Vec<NodeId>,
@@ -35,7 +36,8 @@ impl Suspicion {
         Suspicion { since, least, most, needed, accusers: accuser.into_iter().collect() }
     }
 
-    /// Adds a member that suspects the same. Returns whether this is news that counts.
+    /// Adds a further accuser. Returns false if it is known already, or if no more confirmations
+    /// are needed.
     pub(super) fn confirm(&mut self, accuser: NodeId) -> bool {
         if self.confirmations() >= self.needed || self.accusers.contains(&accuser) {
             return false;

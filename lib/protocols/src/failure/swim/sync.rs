@@ -1,4 +1,8 @@
 //! Comparing tables with other members, and leaving the group.
+//!
+//! Rumours can be lost, so members also send each other their whole tables from time to time. The
+//! receiver treats each entry like a rumour. A member that leaves announces it twice, one period
+//! apart, and then stops.
 
 use alloc::vec::Vec;
 
@@ -13,14 +17,15 @@ const SYNC_BYTES_MAX: usize = 60_000;
 const MEMBER_BYTES_MAX: usize = 32;
 
 impl Swim {
-    /// Sends the table to a random member. Also to a seed until some member has answered, and to a
-    /// failed member, which may be back or in the other half of a partitioned group.
+    /// Sends the table to a random member, and asks for that member's. It also sends it to a seed,
+    /// until some member has answered, and to a failed member, which may be back or in the other
+    /// half of a partitioned group.
     pub(super) fn start_sync(&mut self, fx: &mut Fx) {
         if self.phase != Phase::Member {
             return;
         }
-        // Do not wait for seeds that may be gone: members that know each other must still compare,
-        // because this is the only way to recover lost rumours.
+        // The partner is chosen even while no seed has answered, because the seeds may be gone.
+        // Members that know each other must still compare: nothing else recovers lost rumours.
         let seed = if self.alone { self.choose_seed(fx) } else { None };
         let partner = self.choose_member("swim sync", seed.as_slice(), fx);
         let lost = self.choose_failed(fx).filter(|lost| seed != Some(*lost));
@@ -64,6 +69,7 @@ impl Swim {
         self.table.failed().nth(index)
     }
 
+    /// Sends the whole table, in as many parts as it needs. `reply` asks for the receiver's table.
     fn send_table(&self, to: NodeId, reply: bool, fx: &mut Fx) {
         let mut piece = Vec::new();
         let mut bytes = 0;
@@ -104,21 +110,24 @@ impl Swim {
         }
     }
 
+    /// Processes one entry of the table of `from`, as the rumours that it stands for.
     fn on_sync_member(&mut self, from: NodeId, theirs: Member, cx: &Context<'_>, fx: &mut Fx) {
         let Member { node, state, incarnation, metadata } = theirs;
         let ours = self.table.get(node);
         let is_ahead = ours.is_none_or(|ours| incarnation > ours.incarnation);
         let is_present_here = ours.is_some_and(|ours| ours.state.is_present());
 
-        // A table does not name the accuser of a suspect. If its sender or this member counted as
-        // the accuser, hearsay would confirm a suspicion, and the suspect would have less time.
+        // A table does not name the accuser of a suspect, so the suspect itself is named, which
+        // means "unknown". If the table's sender or this member counted as the accuser, hearsay
+        // would confirm a suspicion, and the suspect would have less time.
         let by = node;
         let mut hear = |claim: Claim| self.on_rumour(Rumour { node, incarnation, claim }, cx, fx);
 
         match state {
             State::Alive => hear(Claim::Alive { metadata }),
             State::Suspect => {
-                // The member must have announced itself before it was suspected.
+                // A suspicion implies an earlier announcement of that incarnation. Only an
+                // announcement adds an unknown member, or brings metadata.
                 if is_ahead {
                     hear(Claim::Alive { metadata });
                 }
@@ -150,7 +159,8 @@ impl Swim {
         fx.arm(Timer::Leave, self.config.period..=self.config.period);
     }
 
-    /// Announces the leave once more, and is gone.
+    /// Announces the leave a second time, and answers the command. The member then sends nothing
+    /// more.
     pub(super) fn finish_leave(&mut self, fx: &mut Fx) {
         let Phase::Leaving(id) = self.phase else { return };
         self.announce_leave(fx);

@@ -16,19 +16,21 @@ use synod_machine::NodeId;
 
 use super::types::{Member, State};
 
-/// The number of differences that never causes a merge.
+/// Up to this many differences never cause a merge, however small the base is.
 const CHANGES_MIN: usize = 64;
 
 /// All members that a member knows, itself included.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Table {
-    /// Ordered by node.
+    /// The members at the table's creation or last merge, ordered by node.
     base: Arc<[Member]>,
     /// Members that differ from the base or are not in it; `None` if forgotten.
     changed: BTreeMap<NodeId, Option<Member>>,
     /// Members that are not in the base, in the order of joining.
     joined: Vec<NodeId>,
+    /// The number of members that are alive or suspected.
     present: usize,
+    /// The number of members in any state.
     known: usize,
     /// Failed members, which may come back.
     failed: BTreeSet<NodeId>,
@@ -60,7 +62,7 @@ impl Table {
 
     /// All members, in the order of slots.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
-        // Both are ordered by node, so one pass over each is enough.
+        // `base` and `changed` are both ordered by node, so one pass over each is enough.
         let mut changed = self.changed.iter().peekable();
         let of_base = self.base.iter().filter_map(move |member| {
             // Skips the members that joined, which are not in the base.
@@ -73,12 +75,14 @@ impl Table {
         of_base.chain(self.joined.iter().filter_map(|node| self.get(*node)))
     }
 
-    /// The members that may be different in `earlier`, or are missing there. Between two merges
-    /// that takes time proportional to the differences from the base.
+    /// The members whose entries may differ from those in `earlier`, or are missing there. Without
+    /// an earlier table, or after a merge, these are all members. Otherwise it takes time
+    /// proportional to the differences from the base.
     pub(super) fn changed_since<'a>(&'a self, earlier: Option<&'a Table>) -> Vec<&'a Member> {
         let Some(earlier) = earlier.filter(|earlier| Arc::ptr_eq(&earlier.base, &self.base)) else {
             return self.members().collect();
         };
+        // The members that differed from the base then, and equal it again.
         let undone = earlier.changed.keys().filter(|node| !self.changed.contains_key(node));
         self.changed.values().flatten().chain(undone.filter_map(|node| self.in_base(*node))).collect()
     }
@@ -112,8 +116,8 @@ impl Table {
         }
     }
 
-    /// The first acceptable member from slot `start` on, wrapping around. Members after a gap of
-    /// others are chosen more often.
+    /// The first acceptable member from slot `start` on, wrapping around. For a random `start`, a
+    /// member that follows empty slots or unacceptable members is more likely than others.
     pub(super) fn find_from(&self, start: u32, accept: impl Fn(&Member) -> bool) -> Option<NodeId> {
         let slots = self.slots();
         let order = (start..slots).chain(0..start.min(slots));
@@ -160,7 +164,7 @@ impl Table {
         }
         self.known -= 1;
         self.failed.remove(&node);
-        // Its slot stays empty until the next merge, because an order of slots may be in use.
+        // Its slot stays empty until the next merge, because the order of probes refers to slots.
         self.changed.insert(node, None);
         self.merge_changes()
     }
@@ -183,6 +187,8 @@ impl Table {
     }
 }
 
+/// Sorts members by node. Of two entries for one node the first stays, because the map keeps the
+/// last one that it gets, and gets them in reverse.
 fn ordered(members: &[Member]) -> Arc<[Member]> {
     let by_number: BTreeMap<NodeId, &Member> =
         members.iter().rev().map(|member| (member.node, member)).collect();

@@ -62,7 +62,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// A live member in its first incarnation, without metadata.
+    /// A live member without metadata, as a table lists it before it has announced itself. Its
+    /// incarnation is 0, and announcements begin at 1.
     pub fn new(node: NodeId) -> Self {
         Member { node, state: State::Alive, incarnation: Incarnation(0), metadata: Bytes::new() }
     }
@@ -89,8 +90,9 @@ pub enum Claim {
     },
     /// It did not answer a probe.
     Suspect {
-        /// The member that probed it, or the suspect itself if this is only known from a table, which
-        /// does not say who. Confirmations count only if they come from different members.
+        /// The accuser: the member that probed it. A table does not name accusers, so a suspicion
+        /// that is only known from one has the suspect itself here. Confirmations count only if
+        /// they come from different members.
         by: NodeId,
     },
     /// It did not refute a suspicion in time.
@@ -130,13 +132,14 @@ pub enum Message {
         probe: u64,
         /// The member that did not answer.
         target: NodeId,
-        /// How long the sender waits. If it is set, the helper sends a `Nack` when it has no answer
-        /// shortly before that.
+        /// How long the sender waits for the answer. The helper sends a `Nack` if the target has
+        /// not answered shortly before that. `None` asks for no `Nack`.
         patience: Option<Duration>,
         /// Rumours.
         rumours: Vec<Rumour>,
     },
-    /// The sender is up; from a helper, the target is.
+    /// The answer to a `Ping`: the sender is up. As a helper's answer to a `PingRequest`, it says
+    /// that the target is up.
     Ack {
         /// The number in the request.
         probe: u64,
@@ -169,7 +172,7 @@ pub enum Timer {
     Period,
     /// The target of the period has not answered directly.
     Direct,
-    /// A helper sends a nack for this ping, or stops waiting for its answer.
+    /// A helper sends a nack for its ping with this number, or stops waiting for the answer.
     Nack(u64),
     /// The timeout of a suspicion.
     Suspicion(NodeId),
@@ -252,7 +255,8 @@ pub enum Phase {
     Starting,
     /// It is a member.
     Member,
-    /// It has announced its leave and will do so once more; then the command is answered.
+    /// It has announced its leave and will do so once more. Then it answers the `Leave` command,
+    /// which has this id.
     Leaving(RequestId),
     /// It has left.
     Left,

@@ -64,7 +64,7 @@ use crate::merkle::{Digest, Range};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// Entries, versions or digests in one message.
+/// The most entries, versions or digests in one message.
 pub const ITEMS_MAX: usize = 256;
 /// A range with at most this many keys is compared key by key, without further digests.
 pub const SMALL_RANGE_KEYS: usize = 16;
@@ -149,7 +149,8 @@ pub enum Message<K, V> {
 pub struct Exchange<'a, K: Ord, V> {
     /// The data to compare.
     pub replica: &'a Replica<K, V>,
-    /// The wall clock, since 1970.
+    /// The time of the wall clock since 1970. It decides which death certificates are dormant, and
+    /// so are not sent.
     pub wall: Duration,
 }
 
@@ -231,7 +232,8 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
         messages
     }
 
-    /// The entries in a range that are newer here than there.
+    /// The entries in a range that may be sent, and that the other site lacks or has in an older
+    /// version. `theirs` has that site's versions.
     fn newer(&self, range: Range, theirs: &BTreeMap<&K, EntryVersion>) -> Vec<(K, Entry<V>)> {
         let ours = self.replica.in_range(range);
         let newer =
@@ -249,6 +251,7 @@ impl<K: Data + Ord, V: Data> Exchange<'_, K, V> {
         spread.map(|(key, entry)| (key.clone(), entry.clone())).collect()
     }
 
+    /// The message that begins a full comparison of a range.
     fn everything(&self, terms: Terms, range: Range) -> Message<K, V> {
         // A site that only pulls sends versions instead, which show what it lacks.
         if !terms.gives {

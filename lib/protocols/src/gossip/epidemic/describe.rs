@@ -19,6 +19,7 @@ impl Describe for Epidemic<u8, u64> {
     type Config = Config;
     type History = Latest<u8>;
 
+    /// A site is *infective* while it spreads a rumor.
     const ROLES: &'static [(char, &'static str)] = &[('I', "infective")];
 
     fn default_config(nodes: &[NodeId]) -> Config {
@@ -105,13 +106,15 @@ impl Describe for Epidemic<u8, u64> {
 /// For each site and key, the latest version since the site's last start.
 pub(super) type Latest<K> = BTreeMap<(NodeId, K), EntryVersion>;
 
-/// A site has restarted, and may have lost versions that were not durable.
+/// Forgets the versions of a site that has restarted, because it may have lost those that were not
+/// durable.
 pub(super) fn forget_site<K: Ord>(latest: &mut Latest<K>, node: NodeId) {
     latest.retain(|(site, _), _| *site != node);
 }
 
+// The parts of the description that `keyed::Site` shares.
 impl<K: Data + Ord, V: Data> Epidemic<K, V> {
-    /// A site of a group whose configuration names all sites.
+    /// The site `node`, from a configuration whose `peers` include that site itself.
     pub(super) fn among(config: &Config, node: NodeId) -> Self {
         let peers = config.peers.iter().copied().filter(|peer| *peer != node).collect();
         Epidemic::new(node, Config { peers, ..config.clone() })
@@ -167,6 +170,7 @@ fn keys<K: Debug>(versions: &[(K, EntryVersion)]) -> impl Display {
     few(versions.iter().map(|(key, _)| key), SHOWN_MAX)
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message<K, V> {
         Self::Rumors { entries, .. } => "rumor {}", entries_text(entries);

@@ -19,11 +19,12 @@ use crate::data::{Key, Value};
 use crate::pictures;
 
 /// One site. It has the methods of [`Epidemic`].
-// A second description of `Epidemic` itself would make callers name the types of the first.
+// It is a wrapper because `Epidemic<u8, u64>` implements `Describe`. With a second implementation
+// for `Epidemic`, callers of the first would have to name its type parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Site(Epidemic<Key, Value>);
 
-/// The machine whose options this one shares.
+/// The machine with numbers as keys and values, whose options this one shares.
 type Numbers = Epidemic<u8, u64>;
 
 impl Site {
@@ -56,6 +57,7 @@ impl Machine for Site {
     const SENTENCES: &'static [Sentence] = pictures::failure::GOSSIP_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
+        // Both machines have equal types of inputs and effects, so this only changes their owner.
         step_as(input, fx, |input, fx| self.0.step(cx, input, fx));
     }
 

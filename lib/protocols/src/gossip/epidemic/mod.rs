@@ -68,7 +68,7 @@ pub use types::{AntiEntropy, Command, Config, Event, Message, Reply, Timer};
 /// This file, for programs that print the text above.
 pub const SOURCE: &str = include_str!("mod.rs");
 
-/// The log is rewritten when it has this many entries more than twice its content.
+/// The log is rewritten when it is longer than twice the number of keys, plus this many writes.
 const LOG_SLACK_ENTRIES: u64 = 1_024;
 /// How often death certificates are checked within their active lifetime.
 const EXPIRY_CHECKS: u32 = 8;
@@ -80,12 +80,14 @@ pub struct Epidemic<K: Ord, V> {
     replica: Replica<K, V>,
     /// The rumors that this site spreads.
     hot: BTreeMap<K, Hot>,
-    /// The last own write that is not durable yet. Until it is, this site sends nothing.
+    /// The write to the log of the last update by this site's clients, while it is not durable.
+    /// Until it is, all messages and replies are held.
     unsynced: Option<Ticket>,
-    /// Writes in the log.
+    /// The number of writes in the log.
     logged: u64,
 }
 
+/// A rumor that this site spreads: one version of a key, and the site's interest in it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Hot {
     version: EntryVersion,
@@ -131,7 +133,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         fx.arm(Timer::Expire, interval..=interval);
     }
 
-    /// A site that only pushes needs no timer without rumors.
+    /// Arms the timer of the next contact. A site that only pushes needs none while it has no
+    /// rumors.
     fn arm_rumor_timer(&self, fx: &mut Effects<'_, Self>) {
         if self.config.rumor.is_some_and(|policy| policy.direction.pulls() || !self.hot.is_empty()) {
             fx.arm(Timer::Rumor, jittered(self.config.rumor_cycle));
@@ -160,7 +163,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         self.when_durable(fx, |fx| fx.reply(id, Reply::Written(entry.stamp)));
     }
 
-    /// Chooses random retention sites for a certificate.
+    /// Chooses the random sites that will keep a death certificate after the others have dropped
+    /// it.
     fn retention(&self, fx: &mut Effects<'_, Self>) -> BTreeSet<NodeId> {
         let mut sites = self.config.peers.clone();
         let mut drawn = BTreeSet::new();
@@ -171,7 +175,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         drawn
     }
 
-    /// Applies versions from another site. Returns those that were new and those that were known.
+    /// Applies versions from another site. With `spread`, the new ones become rumors here. Returns
+    /// the versions that were new, and then those that were not.
     fn apply(
         &mut self,
         entries: Vec<(K, Entry<V>)>,
@@ -192,6 +197,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
                     }
                     needed.push((key, version));
                 }
+                // The sender has a value that was deleted. So the dormant death certificate is
+                // active again, and must spread whatever `spread` says.
                 Applied::Awakened => {
                     fx.note("gossip.awakened", 1);
                     self.write(&key, fx);
@@ -208,7 +215,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
     fn spread_rumor(&mut self, key: K, fx: &mut Effects<'_, Self>) {
         let Some(version) = self.replica.entry(&key).map(Entry::version) else { return };
         let Some(policy) = self.config.rumor else { return };
-        // A site that pulls has its timer always armed.
+        // Whether the timer may be off. A site that pulls always has it armed.
         let quiet = self.hot.is_empty() && !policy.direction.pulls();
         self.hot.insert(key, Hot { version, interest: Interest::default() });
         if quiet {
@@ -230,7 +237,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
 
     /// Sends all rumors that fit into a message.
     fn send_rumors(&mut self, to: NodeId, policy: Policy, fx: &mut Effects<'_, Self>) {
-        // A rumor ends when its version was replaced or became dormant.
+        // A rumor ends when the replica no longer has its version.
         let Self { hot, replica, .. } = self;
         hot.retain(|key, hot| replica.entry(key).is_some_and(|entry| entry.version() == hot.version));
 
@@ -242,12 +249,14 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
 
         fx.note("gossip.rumors", entries.len() as u64);
         self.when_durable(fx, |fx| fx.send(to, Message::Rumors { entries, feedback: policy.feedback }));
+        // No answer will come, so the contact counts at once.
         if !policy.feedback {
             self.record_contact(policy, &versions, false, fx);
         }
     }
 
-    /// Updates the interest in rumors after a contact.
+    /// Updates the interest in these rumors after a contact. `needed` says whether they were new to
+    /// the partner.
     fn record_contact(
         &mut self,
         policy: Policy,
@@ -255,6 +264,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         needed: bool,
         fx: &mut Effects<'_, Self>,
     ) {
+        // The coin ends a rumor if it falls on side 0. A counter never tosses it.
         let sides = match policy.removal {
             Removal::Coin(k) => k.max(1),
             Removal::Counter(_) => 1,
@@ -293,6 +303,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         }
     }
 
+    /// Processes a message of anti-entropy: applies its entries, if it has any, and answers it.
     fn exchange(
         &mut self,
         from: NodeId,
@@ -312,6 +323,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         });
     }
 
+    /// Begins anti-entropy with a random partner.
     fn compare(&mut self, anti_entropy: AntiEntropy, wall: Duration, fx: &mut Effects<'_, Self>) {
         fx.arm(Timer::AntiEntropy, jittered(self.config.anti_entropy_cycle));
         let Some(partner) = self.choose_partner("anti-entropy partner", fx) else { return };
@@ -344,7 +356,8 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         Some(ticket)
     }
 
-    /// Rewrites the log, and returns its last write.
+    /// Writes all entries again, so that the older log can be dropped. Returns the last of these
+    /// writes, or `None` if there are no entries.
     fn compact(&mut self, fx: &mut Effects<'_, Self>) -> Option<Ticket> {
         let entries = self.replica.entries().map(|(key, entry)| (key.clone(), entry.clone()));
         let tickets: Vec<Ticket> = entries.map(|write| fx.write(write)).collect();
@@ -354,7 +367,7 @@ impl<K: Data + Ord, V: Data> Epidemic<K, V> {
         tickets.last().copied()
     }
 
-    /// Does something once the last own write is durable.
+    /// Runs `act` at once, but holds its messages and replies until `unsynced` is durable.
     fn when_durable(&self, fx: &mut Effects<'_, Self>, act: impl FnOnce(&mut Effects<'_, Self>)) {
         match self.unsynced {
             Some(ticket) => fx.hold(ticket, act),
@@ -416,7 +429,7 @@ impl<K: Data + Ord, V: Data> Machine for Epidemic<K, V> {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The most keys that a picture gets.
+        /// The most keys in `_copies`, which is only for the pictures in `pictures/failure.rs`.
         const SHOWN_MAX: usize = 4;
 
         view.show("keys", self.replica.len());

@@ -27,7 +27,8 @@ pub struct Config {
     pub redistribute: bool,
     /// How long death certificates live.
     pub lifetimes: Lifetimes,
-    /// Number of random sites that keep a dormant certificate.
+    /// The number of random sites that keep a death certificate, dormant, after the others have
+    /// dropped it.
     pub retention_sites: usize,
     /// Levels of the Merkle tree.
     pub levels: u8,

@@ -80,7 +80,8 @@ pub enum Applied {
     Known,
     /// The replica has a newer version.
     Obsolete,
-    /// It was older than a dormant certificate, which was reactivated and spreads again.
+    /// It was older than a dormant death certificate here, which was therefore reactivated and
+    /// spreads again.
     Awakened,
     /// It was ignored: an expired certificate, or a stamp from years ahead.
     Expired,
@@ -93,7 +94,8 @@ pub struct Replica<K: Ord, V> {
     clock: HybridClock,
     lifetimes: Lifetimes,
     entries: BTreeMap<K, Entry<V>>,
-    /// Keys that take part in comparisons, by their position in the tree.
+    /// The keys that take part in comparisons, by their position in the tree. A position is the
+    /// hash of a key, so several keys may share one.
     positions: BTreeMap<u64, BTreeSet<K>>,
     tree: MerkleTree,
 }
@@ -177,7 +179,7 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
 
     /// Applies a version from another site.
     pub fn apply(&mut self, key: K, entry: Entry<V>, wall: Duration) -> Applied {
-        // A later write could not replace such a version.
+        // A version from the far future is ignored, because no later write could replace it.
         let latest = wall.max(self.clock.now().logical()) + VERSION_AHEAD_MAX;
         let activated = entry.certificate().map_or(Duration::ZERO, |certificate| certificate.activated);
         if entry.stamp.time.logical().max(activated) > latest {
@@ -186,10 +188,13 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
         self.apply_checked(key, entry, wall)
     }
 
+    /// Applies a version whose times are trusted.
     fn apply_checked(&mut self, key: K, entry: Entry<V>, wall: Duration) -> Applied {
-        // The next update here must win over everything that is known here.
+        // The next update here must win over everything that is known here. If the stamp is too far
+        // ahead, the clock refuses to follow it, and `store` catches up when that key is written.
         let _ = self.clock.receive(entry.stamp.time, wall, STAMP_AHEAD_MAX);
 
+        // Whether it is a certificate that is no longer active, and that this site does not keep.
         let expired = !self.spreads(&entry, wall) && !self.retains(&entry, wall);
         let version = entry.version();
         let applied = match self.entries.get_mut(&key) {
@@ -245,6 +250,7 @@ impl<K: Data + Ord, V: Data> Replica<K, V> {
         self.apply_checked(key, entry, wall);
     }
 
+    /// Makes a new version of a key, with a stamp of this site.
     fn store(&mut self, key: K, content: Content<V>, wall: Duration) -> Entry<V> {
         // A new version must be later than the old one, even if that came from a wrong clock.
         if let Some(known) = self.entries.get(&key)

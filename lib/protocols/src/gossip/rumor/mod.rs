@@ -125,17 +125,21 @@ impl Policy {
 /// A site's interest in a hot rumor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Interest {
+    /// The number of contacts in a row that counted towards losing interest. Only
+    /// [`Removal::Counter`] keeps it.
     useless: u32,
 }
 
 impl Interest {
-    /// Records a contact, and whether it needed the rumor. `coin` must return true with probability
-    /// 1/k. Returns whether the rumor is still hot.
+    /// Records a contact. `needed` says whether the rumor was new to the partner. `coin` must
+    /// return true with probability 1/k. Returns whether the rumor is still hot.
     pub fn contacted(&mut self, policy: &Policy, needed: bool, coin: &mut impl FnMut() -> bool) -> bool {
+        // Every contact counts towards losing interest, except one that feedback shows to be
+        // useful.
         let counts = !(policy.feedback && needed);
         match policy.removal {
             Removal::Counter(k) => {
-                // Blind sites do not know whether a contact was useful.
+                // Only a useful contact resets the counter, so that of a blind site is never reset.
                 self.useless = if counts { self.useless + 1 } else { 0 };
                 self.useless < k
             }
