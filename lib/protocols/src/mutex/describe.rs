@@ -1,4 +1,8 @@
-//! The parts of their descriptions that all algorithms share.
+//! The parts of `Describe` that all algorithms for mutual exclusion share: roles, commands, and the
+//! checks of exclusion and order.
+//!
+//! A process shows whether it is inside or waits by its role letter. So the checks here work for
+//! every algorithm without a further trait.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -52,11 +56,12 @@ pub(super) fn at_most_one_inside<'a, P: Describe<Command = Command>>(
     Err(format!("{one} and {other} are in the critical section together"))
 }
 
-/// The stamp and the process of the last entry.
+/// The stamp of the last request that entered the critical section, and its process; `None` before
+/// the first entry.
 pub(super) type LastEntry = Option<(u64, NodeId)>;
 
-/// Order: entries are in the order of (stamp, process). `inside` is the stamp of the process's
-/// request if it is in its critical section.
+/// Checks after a step of `node` that processes enter in the order of (stamp, process). `inside` is
+/// the stamp of its request if it is in the critical section.
 pub(super) fn check_order(
     last: &mut LastEntry,
     node: NodeId,
@@ -88,6 +93,7 @@ pub(super) fn list<'a>(processes: impl IntoIterator<Item = &'a NodeId>) -> Strin
     format!("[{}]", processes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join("+"))
 }
 
+// This table defines the `Debug` texts that traces and diagrams show.
 words! {
     Command { Self::Enter => "enter"; Self::Leave => "leave"; }
     Reply { Self::Entered => "entered"; Self::Refused => "refused"; }

@@ -20,7 +20,7 @@ pub use describe::{is_inside, waits};
 pub enum Command {
     /// Enter the critical section.
     Enter,
-    /// The client has left the critical section.
+    /// The client has left the critical section. This command gets no reply, unless it is refused.
     Leave,
 }
 
@@ -33,7 +33,7 @@ pub enum Reply {
     Refused,
 }
 
-/// Where a process is with its critical section, as a word for its view.
+/// The state of a process in one word, for the entry `part` of `inspect`.
 fn part(is_inside: bool, waits: bool) -> &'static str {
     match (is_inside, waits) {
         (true, _) => "inside",
@@ -42,7 +42,7 @@ fn part(is_inside: bool, waits: bool) -> &'static str {
     }
 }
 
-/// The first places of a queue, as pairs for a picture.
+/// Names the first four items of a queue by their places, which are the columns of a picture.
 fn places<T>(queue: impl Iterator<Item = T>) -> impl Iterator<Item = (&'static str, T)> {
     ["first", "second", "third", "fourth"].into_iter().zip(queue)
 }

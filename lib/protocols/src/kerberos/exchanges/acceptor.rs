@@ -1,5 +1,8 @@
 //! The side of an exchange that receives a ticket and an authenticator, and checks them as in RFC
 //! 4120, section 3.2.3, in the same order.
+//!
+//! `synod_kerberos::verify` makes the checks. This file adds the replay cache. The services and the
+//! ticket-granting service in `servers.rs` each have an [`Acceptor`].
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -42,8 +45,10 @@ pub struct Acceptor {
     pub skew: Duration,
     /// The kind of its replay cache.
     pub cache: ReplayCache,
+    /// The replay cache.
     pub(super) seen: BTreeSet<Seen>,
-    /// Authenticators with a time up to here may have been seen before a crash.
+    /// Authenticators with a time up to here may have been seen before a crash, and are refused. It
+    /// is `None` unless a cache in memory was lost.
     pub(super) forgotten: Option<Stamp>,
 }
 
@@ -115,7 +120,7 @@ impl Acceptor {
             return Ok(seen);
         }
 
-        // Older ones would be refused because of their time.
+        // Authenticators older than the skew are refused for their time, so they can be forgotten.
         self.seen.retain(|old| old.time.plus(self.skew) >= now);
         let may_be_forgotten = self.forgotten.is_some_and(|forgotten| seen.time <= forgotten);
         if may_be_forgotten || self.seen.contains(&seen) {
@@ -128,7 +133,8 @@ impl Acceptor {
         Ok(seen)
     }
 
-    /// Restores the replay cache at a start. `saved` has the earlier writes, if there are any.
+    /// Restores the replay cache at a start. Every start writes `Started`, so `saved` is empty only
+    /// if the server has never accepted an authenticator.
     pub(super) fn restore(&mut self, now: Stamp, saved: Vec<super::Write>) {
         let is_restart = !saved.is_empty();
         for write in saved {
@@ -140,6 +146,8 @@ impl Acceptor {
                 super::Write::All(all) => self.seen = all.into_iter().collect(),
             }
         }
+        // Before the crash, the server may have accepted authenticators from clocks that are ahead
+        // of its own by up to the skew.
         if is_restart && self.cache == ReplayCache::Memory {
             self.forgotten = Some(now.plus(self.skew));
         }

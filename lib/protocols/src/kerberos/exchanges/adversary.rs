@@ -19,7 +19,7 @@ use super::{
 /// The highest number of recorded packets. The oldest is forgotten first.
 pub const RECORDED_MAX: usize = 64;
 
-/// The highest number of delayed packets at a time. Further ones pass.
+/// The highest number of delayed packets at a time. Further ones are forwarded at once.
 pub const HELD_BACK_MAX: usize = 64;
 
 /// The adversary's actions on a packet, besides forwarding it.
@@ -79,8 +79,10 @@ pub struct AdversaryConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Adversary {
     config: AdversaryConfig,
+    /// The keys from the configuration, and those that it has learnt.
     keys: BTreeSet<Key>,
     recorded: VecDeque<Packet>,
+    /// The delayed packets, oldest first. Each firing of `Timer::Release` forwards one.
     held_back: VecDeque<Packet>,
 }
 
@@ -135,7 +137,7 @@ impl Adversary {
         }
         if self.config.attacks_percent >= 100 {
             // A single choice, so that an exhaustive search tries each attack once, not a hundred
-            // times.
+            // times. The option after the last attack means none.
             return attacks.get(fx.choose("kerberos.attack", count + 1) as usize).copied();
         }
         if fx.choose("kerberos.whether", 100) >= self.config.attacks_percent {
@@ -181,6 +183,7 @@ impl Adversary {
             Attack::Substitute => {
                 let mut packet = packet;
                 if let Body::TgsRequest { body, .. } = &mut packet.body {
+                    // Flipping a bit is just a way to name another principal.
                     body.server = Principal(body.server.0 ^ 1);
                     fx.note("kerberos.attack.substitute", 1);
                 }
@@ -198,6 +201,7 @@ impl Adversary {
             forward(packet, fx);
             return;
         };
+        // With the service's key, it can open the request and make a valid reply.
         let made = self.keys.iter().find_map(|key| {
             let &Ticket { session, .. } = ticket.open(*key, Usage::Ticket).ok()?;
             let &Authenticator { time, .. } = authenticator.open(session, Usage::ApAuthenticator).ok()?;
@@ -213,7 +217,8 @@ impl Adversary {
         forward(Packet { source: packet.destination, destination: packet.source, body }, fx);
     }
 
-    /// Sends an AP request in the name of another client.
+    /// Sends an AP request of its own in the name of the client whose request it sees, if its keys
+    /// allow that. The original is forwarded too.
     fn impersonate(&mut self, cx: &Context<'_>, packet: Packet, fx: &mut Effects<'_, Self>) {
         let now = Stamp::now(cx);
         let Body::ApRequest { ticket, authenticator, .. } = &packet.body else {
@@ -236,7 +241,8 @@ impl Adversary {
         forward(packet, fx);
     }
 
-    /// With the key of the service: a copy of the ticket, with a session key of its own choice.
+    /// Makes a copy of the ticket with a session key of its own choice, if it has the service's
+    /// key.
     fn forge_ticket(&self, ticket: &Sealed<Ticket>) -> Option<Disguise> {
         self.keys.iter().find_map(|key| {
             let original = ticket.open(*key, Usage::Ticket).ok()?;
@@ -247,7 +253,8 @@ impl Adversary {
         })
     }
 
-    /// With the session key, which opens the authenticator: the ticket as it is.
+    /// Takes the ticket as it is, if it has the session key. A key is the session key if it opens
+    /// the authenticator.
     fn steal_ticket(
         &self,
         ticket: &Sealed<Ticket>,
@@ -376,6 +383,7 @@ impl Machine for Adversary {
         view.list("keys", &self.keys);
         view.show("recorded", self.recorded.len());
         view.show("held back", self.held_back.len());
+        // Entries whose names begin with `_` are only for `pictures/services.rs`.
         view.list("_keys", &self.keys);
         view.text("_party", "spy");
     }

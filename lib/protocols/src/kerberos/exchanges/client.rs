@@ -1,4 +1,8 @@
 //! The client: it gets the tickets that it needs, and authenticates to services.
+//!
+//! It works on one `Access` command at a time. The tickets that it has decide the next request
+//! (`advance`), so a retry and the next step are the same code. The steps are numbered as in
+//! `mod.rs`.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
@@ -41,8 +45,10 @@ pub struct ClientConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Client {
     config: ClientConfig,
+    /// Its tickets, by the server that each is for.
     credentials: BTreeMap<Principal, Credential>,
     current: Option<Access>,
+    /// The `Access` commands that have not begun, oldest first.
     waiting: VecDeque<Waiting>,
     /// The time of the last authenticator. Each has a different one.
     last: Stamp,
@@ -56,11 +62,13 @@ struct Credential {
     end: Stamp,
 }
 
+/// An `Access` command in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Access {
     id: RequestId,
     service: Principal,
     mutual: bool,
+    /// The number of requests since the command began, or since its last ticket arrived.
     attempts: u32,
     stage: Stage,
 }
@@ -113,6 +121,7 @@ impl Client {
     fn start_next(&mut self, cx: &Context<'_>, fx: &mut Effects<'_, Self>) {
         while self.current.is_none() {
             let Some((id, Command::Access { service, mutual })) = self.waiting.pop_front() else { return };
+            // The stage is a placeholder until `advance` sends the first request.
             let stage = Stage::FirstTicket { nonce: 0 };
             self.current = Some(Access { id, service, mutual, attempts: 0, stage });
             self.advance(cx, fx);
@@ -206,6 +215,7 @@ impl Client {
         request: Option<TgsBody>,
         fx: &mut Effects<'_, Self>,
     ) -> Sealed<Authenticator> {
+        // A replay cache knows an authenticator by its client and time, so no time is used twice.
         self.last = now.max(Stamp(self.last.0 + 1));
         let client = self.config.me;
         let time = self.last;
@@ -236,7 +246,7 @@ impl Client {
                 {
                     self.finish(cx, Reply::Authenticated { time, session, mutual: true }, fx);
                 } else {
-                    // The sender could not read the authenticator.
+                    // The reply does not prove that its sender could read the last authenticator.
                     fx.note("kerberos.unproven_reply", 1);
                 }
             }
@@ -272,8 +282,8 @@ impl Client {
         self.advance(cx, fx);
     }
 
-    /// Errors are not authenticated. All that a forged one can do is end an access, like a lost
-    /// packet.
+    /// Processes an error. Errors are not authenticated, but all that a forged one can do is end an
+    /// access, like a lost packet.
     fn on_error(&mut self, cx: &Context<'_>, code: ErrorCode, fx: &mut Effects<'_, Self>) {
         let Some(access) = &self.current else { return };
         match code {
@@ -337,6 +347,7 @@ impl Machine for Client {
             };
             view.text("asks", format_args!("for {wanted} {service:?}, attempt {attempts}"));
         }
+        // Entries whose names begin with `_` are only for `pictures/services.rs`.
         view.show("_keys", self.config.key);
         view.show("_party", self.config.me);
     }

@@ -26,13 +26,15 @@ const LIFETIME: Duration = Duration::from_secs(36_000);
 pub struct Realm {
     /// The clients.
     pub clients: Vec<NodeId>,
-    /// The configuration of every client, with the addresses of the other parties.
+    /// The configuration of every client, with the addresses of the other parties. Its `me` and
+    /// `key` are placeholders, which each client replaces with its own.
     pub client: ClientConfig,
     /// The options of every server.
     pub acceptor: Acceptor,
     /// The options of the adversary, if `client` names one.
     pub adversary: AdversaryConfig,
-    /// The version of the key that clients derive from their passwords. The centre has version 1.
+    /// The version of the key that clients derive from their passwords. The centre has version 1,
+    /// so any other version acts as a wrong password.
     pub password: u32,
 }
 
@@ -193,6 +195,7 @@ impl Kinds for Packet {
     }
 }
 
+// This table and `words!` below define the `Debug` texts that traces and diagrams show.
 messages! {
     Body {
         Self::AsRequest { client, server, proof: None, .. } => "as-req {client:?} {server:?}";
@@ -268,6 +271,8 @@ words! {
     }
 }
 
+// The test with extreme messages alters packets through `Fields`. Through serde it would also reach
+// into their encrypted parts.
 impl<T> Fields for Sealed<T> {
     // Encrypted fields cannot be changed without the key.
     fn visit(&mut self, _: &mut dyn Visitor) {}

@@ -85,7 +85,8 @@ impl<T> Sealed<T> {
         }
     }
 
-    /// The version of the long-term key, which is not encrypted.
+    /// The version of the long-term key that encrypts the data, which anyone can read. It is `None`
+    /// for a session key.
     pub fn key_version(&self) -> Option<u32> {
         match self.key {
             Key::LongTerm { version, .. } => Some(version),

@@ -27,7 +27,7 @@ struct AuthenticatorId {
     time: Stamp,
 }
 
-/// A property that does not hold, and a sentence.
+/// The name of a property that does not hold, and a sentence that describes the violation.
 pub type Broken = (&'static str, String);
 
 impl History {
@@ -77,7 +77,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// The client and the authenticator.
+    /// If `reply` reports a mutual authentication by an authenticator that no service has accepted.
     pub fn answered(&self, client: Principal, reply: &Reply) -> Result<(), Broken> {
         let Reply::Authenticated { time, mutual: true, .. } = reply else { return Ok(()) };
         if self.accepted.keys().any(|id| id.client == client && id.time == *time) {

@@ -120,7 +120,8 @@ pub const SOURCE: &str = include_str!("mod.rs");
 /// The assumptions of all roles.
 const NEEDS: Needs = Needs { stable_storage: true, wall_clock: true, ..Needs::NONE };
 
-/// Sends a packet to its destination, or to the adversary if there is one.
+/// Sends a packet to its destination, or to the adversary if there is one. `wire` is the
+/// adversary's address.
 fn send_packet<M: Machine<Message = Packet>>(
     wire: Option<Address>,
     source: Address,
@@ -159,6 +160,7 @@ impl Machine for Party {
     const SENTENCES: &'static [Sentence] = pictures::services::KERBEROS_SAYS;
 
     fn step(&mut self, cx: &Context<'_>, given: Input<Self>, fx: &mut Effects<'_, Self>) {
+        // The roles share all types, so `input` and `Same` pass inputs and effects on unchanged.
         match self {
             Party::Client(client) => fx.scope(&mut Same, |fx| client.step(cx, input(given), fx)),
             Party::Centre(centre) => fx.scope(&mut Same, |fx| centre.step(cx, input(given), fx)),

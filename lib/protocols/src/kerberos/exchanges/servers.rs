@@ -1,4 +1,8 @@
 //! The servers: the key distribution centre with its two services, and application services.
+//!
+//! Each has an [`Acceptor`], which checks tickets and has the replay cache, and a `Log`, which
+//! makes the writes for that cache. A `WriteTicket` identifies a write to the disk, and has nothing
+//! to do with the tickets of Kerberos.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -22,9 +26,10 @@ pub const SEEN_WRITES_MAX: u64 = 1_024;
 struct Log {
     /// The write that marks this start.
     started: WriteTicket,
-    /// Whether that write is durable. No authenticator is accepted before.
+    /// Whether that write is durable. No authenticator is accepted before. Otherwise the server
+    /// could take a restart for its first start, and accept a replay.
     ready: bool,
-    /// The authenticators that were written since the last checkpoint or start.
+    /// The number of authenticators that were written since the last checkpoint or start.
     writes: u64,
 }
 
@@ -40,13 +45,15 @@ impl Log {
         self.started = fx.write(Write::Started);
     }
 
+    /// Notes that all writes up to `durable` are on disk.
     fn confirm(&mut self, durable: WriteTicket) {
         if durable >= self.started {
             self.ready = true;
         }
     }
 
-    /// Returns the write that an answer to this authenticator must wait for.
+    /// Logs an accepted authenticator if the cache is durable. Returns the write that the answer
+    /// must wait for. With another cache this is the mark of the start, which is durable already.
     fn accepted<M: Machine<Write = Write>>(
         &mut self,
         acceptor: &Acceptor,
@@ -80,10 +87,15 @@ pub struct Entry {
 /// The key distribution centre (KDC): authentication service and ticket-granting service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Kdc {
+    /// The number of principals, for `inspect`.
     principals: usize,
-    /// It takes all decisions. This machine adds addresses, and a replay cache.
+    /// The centre of `synod_kerberos`, which takes all decisions. This machine adds addresses, and
+    /// a replay cache.
     nested: synod_kerberos::Kdc<Symbolic>,
+    /// The adversary that all packets go through, if there is one.
     wire: Option<Address>,
+    /// The acceptor of the ticket-granting service. `nested` checks the tickets, and uses only its
+    /// replay cache.
     granting: Acceptor,
     log: Log,
 }
@@ -106,6 +118,7 @@ impl Kdc {
         let mut accounts: BTreeMap<_, _> =
             principals.iter().map(|(name, entry)| (*name, account(*name, *entry))).collect();
         let own = account(granting.me, Entry { key_version: granting.key_version, requires_proof: true });
+        // Clients ask for `TICKET_GRANTING`, even if the acceptor has another name.
         accounts.insert(granting.me, own.clone());
         accounts.insert(TICKET_GRANTING, own);
 
@@ -117,6 +130,8 @@ impl Kdc {
         let now = Stamp::now(cx);
         let wire = self.wire;
         let to = packet.source;
+        // `signed` is the part of the request that the checksum in a TGS request's authenticator
+        // covers. An AS request has the same fields.
         let (credentials, signed) = match packet.body {
             Body::AsRequest { client, server, till, nonce, proof } => {
                 (Credentials::Client(client, proof), TgsBody { server, till, nonce })
@@ -146,6 +161,7 @@ impl Kdc {
         };
         match self.nested.answer(now.since_epoch(), &request, &mut || fx.entropy(), remember) {
             Ok(Issued { client, ticket, part, .. }) => {
+                // An AS reply waits for no write, and ticket 0 is always durable.
                 let after = match seen {
                     None => WriteTicket(0),
                     Some(seen) => self.log.accepted(&self.granting, seen, fx),
@@ -189,6 +205,8 @@ impl Machine for Kdc {
     fn inspect(&self, view: &mut View) {
         view.show("principals", self.principals);
         view.show("authenticators remembered", self.granting.remembered());
+        // Entries whose names begin with `_` are only for `pictures/services.rs`. `_keys` has
+        // patterns for the texts of keys: the centre knows every long-term key.
         view.text("_keys", "K(*)");
         view.text("_party", "KDC");
     }
@@ -198,9 +216,11 @@ impl Machine for Kdc {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Service {
     acceptor: Acceptor,
+    /// The adversary that all packets go through, if there is one.
     wire: Option<Address>,
     log: Log,
-    /// Accepted clients that are reported once the write is durable.
+    /// With a durable cache, the `Accepted` events that wait for their writes, oldest first. The
+    /// driver holds only messages and replies, not events.
     pending: Vec<(WriteTicket, Event)>,
 }
 
@@ -286,6 +306,7 @@ impl Machine for Service {
     fn inspect(&self, view: &mut View) {
         view.show("service", self.acceptor.me);
         view.show("authenticators remembered", self.acceptor.remembered());
+        // The picture lets the service open what is sealed with any version of its key.
         view.text("_keys", format_args!("K({0:?}), K({0:?} *)", self.acceptor.me));
         view.show("_party", self.acceptor.me);
     }

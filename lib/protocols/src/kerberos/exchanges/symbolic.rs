@@ -1,5 +1,8 @@
 //! [`Symbolic`]: the laboratory's encryption as a cipher of `synod_kerberos`, whose key distribution
 //! centre and check of tickets also run with real ciphers.
+//!
+//! That crate is called `general` here, because it has types with the same names as this mechanism.
+//! The file converts between the two.
 
 use core::time::Duration;
 
@@ -10,7 +13,8 @@ use super::{Authenticator, ErrorCode, KdcPart, Key, Principal, Sealed, Stamp, Tg
 /// The only encryption type.
 pub(super) const TYPE: i32 = 0;
 
-/// Tickets of this cipher have no flags, and so cannot be renewed.
+/// The cipher whose encrypted data is a [`Sealed`]. Its tickets have no flags, and so cannot be
+/// renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Symbolic;
 
@@ -32,7 +36,8 @@ impl Cipher for Symbolic {
     type SealedProof = Sealed<Stamp>;
     type SealedPart = Sealed<KdcPart>;
     type Signed = TgsBody;
-    // It is inside the authenticator, so the body itself is a perfect checksum.
+    // The checksum travels inside the encrypted authenticator, so a copy of the body is a perfect
+    // one.
     type Checksum = TgsBody;
 
     fn encryption_type(_: &Key) -> i32 {
@@ -44,6 +49,7 @@ impl Cipher for Symbolic {
     }
 
     fn label(ticket: &Sealed<Ticket>) -> (Option<&Principal>, Option<u32>) {
+        // A symbolic ticket does not name its server outside the encryption.
         (None, ticket.key_version())
     }
 
@@ -89,11 +95,13 @@ impl Cipher for Symbolic {
     }
 }
 
+/// Converts a decrypted ticket of `synod_kerberos` to this mechanism's type.
 pub(super) fn plain_ticket(ticket: &general::Ticket<Symbolic>) -> Ticket {
     let &general::Ticket { client, server, session, start, end, .. } = ticket;
     Ticket { client, server, session, start: Stamp::at(start), end: Stamp::at(end) }
 }
 
+/// Each usage of this mechanism, with its counterpart. `synod_kerberos` has a few more.
 const USAGES: [(Usage, general::Usage); 7] = [
     (Usage::PreAuthentication, general::Usage::Proof),
     (Usage::Ticket, general::Usage::Ticket),

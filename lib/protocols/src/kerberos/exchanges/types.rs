@@ -1,4 +1,8 @@
 //! The messages, tickets and events of the exchanges (RFC 4120, section 5).
+//!
+//! A client gets a ticket for the ticket-granting service in the AS exchange, a ticket for a
+//! service in the TGS exchange, and shows that one to the service in the AP exchange. Names in
+//! capitals are those of the standard.
 
 use core::fmt;
 use core::time::Duration;
@@ -58,7 +62,8 @@ pub struct Authenticator {
     pub client: Principal,
     /// The time, unique for this client.
     pub time: Stamp,
-    /// The request that it belongs to, for the ticket-granting service only.
+    /// The request that it belongs to, which stands in for the standard's checksum. It is `None`
+    /// except in a request to the ticket-granting service.
     pub request: Option<TgsBody>,
 }
 
@@ -100,7 +105,8 @@ pub enum Body {
         till: Stamp,
         /// Returned in the reply.
         nonce: u64,
-        /// The time, encrypted with the client's key (PA-ENC-TIMESTAMP, section 5.2.7.2).
+        /// The proof that the client has its key: the time, encrypted with that key
+        /// (PA-ENC-TIMESTAMP, section 5.2.7.2).
         proof: Option<Sealed<Stamp>>,
     },
     /// KRB_AS_REP.
@@ -241,7 +247,7 @@ pub enum Reply {
     Failed(ErrorCode),
     /// There was no answer.
     NoAnswer,
-    /// Too many commands wait ([`super::ACCESSES_MAX`]).
+    /// Too many commands wait ([`super::ACCESSES_MAX`]), or the node is not a client.
     Busy,
     /// The tickets were deleted.
     Destroyed,
@@ -288,7 +294,8 @@ pub enum Timer {
 /// The state that must survive a crash.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Write {
-    /// A server has started.
+    /// A server has started. A later start that finds this knows that it is a restart, and that a
+    /// replay cache in memory was lost.
     Started,
     /// A server has accepted this authenticator.
     Seen(Seen),

@@ -30,6 +30,7 @@ impl Describe for Process {
     }
 }
 
+// This table defines the `Debug` texts that traces and diagrams show.
 messages! {
     Message { Self::Request => "request"; Self::Grant => "grant"; Self::Release => "release"; }
 }

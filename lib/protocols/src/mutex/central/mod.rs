@@ -84,6 +84,7 @@ pub enum Message {
 /// The coordinator's queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Queue {
+    /// The process that has the grant.
     holder: Option<NodeId>,
     waiting: VecDeque<NodeId>,
 }
@@ -93,7 +94,7 @@ struct Queue {
 pub struct Process {
     me: NodeId,
     coordinator: NodeId,
-    /// Empty except at the coordinator.
+    /// The queue of all requests. It is empty except at the coordinator.
     queue: Queue,
     /// The client that waits to enter.
     waiting: Option<RequestId>,
@@ -168,7 +169,8 @@ impl Process {
                 fx.note("mutex.entered", 1);
                 fx.reply(id, Reply::Entered);
             }
-            // No client waits for this grant: pass it on.
+            // No client waits for this grant. It is released, so that others can enter, unless the
+            // client is inside by an earlier one.
             None => {
                 fx.note("mutex.strange message", 1);
                 if !self.is_inside {
@@ -218,6 +220,7 @@ impl Machine for Process {
         if self.me == self.coordinator {
             view.list("holder", self.queue.holder);
             view.list("queue", &self.queue.waiting);
+            // An entry whose name begins with `_` is only for `pictures/mutex.rs`.
             view.pairs("_queue", super::places(self.queue.holder.iter().chain(&self.queue.waiting)));
         }
 

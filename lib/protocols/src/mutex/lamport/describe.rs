@@ -47,6 +47,7 @@ pub fn exclusion<'a>(processes: impl Iterator<Item = (NodeId, &'a Process)>) -> 
     shared::at_most_one_inside(processes)
 }
 
+// This table defines the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self::Request(stamp) => "request {stamp}";

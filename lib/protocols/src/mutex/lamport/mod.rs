@@ -174,6 +174,7 @@ impl Process {
             fx.note("mutex.stranger", 1);
             return;
         };
+        // An implausibly high stamp is dropped, so that one message cannot make the clock overflow.
         if stamp > credible_max(self.clock) {
             fx.note("mutex.nonsense", 1);
             return;
@@ -238,6 +239,7 @@ impl Machine for Process {
         view.pairs("queue", self.queue.iter().map(|(stamp, node)| (node, stamp)));
         view.pairs("heard", &self.heard);
         let requests = self.queue.iter().map(|(stamp, node)| alloc::format!("{node} at {stamp}"));
+        // An entry whose name begins with `_` is only for `pictures/mutex.rs`.
         view.pairs("_queue", super::places(requests));
 
         if let Some(Waiting { stamp, .. }) = self.waiting {

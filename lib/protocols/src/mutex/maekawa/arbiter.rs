@@ -1,4 +1,8 @@
 //! The arbiter in each process, which grants its permission to one request at a time.
+//!
+//! Of two requests the smaller one *precedes* the other. A request that must wait behind a
+//! preceding one is sent FAILED. If it precedes all others, the arbiter asks the holder of the
+//! permission by INQUIRE to YIELD it. The rules are numbered as in `mod.rs`.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -13,17 +17,19 @@ type Messages = Vec<(NodeId, Body)>;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Arbiter {
     handling: DeadlockHandling,
+    /// The request that has the permission; `None` while the arbiter is free.
     lock: Option<Lock>,
     /// The requests that wait, in the order of precedence.
     queue: BTreeSet<Request>,
-    /// The requests in the queue whose process was sent FAILED.
+    /// The requests in the queue whose process knows that it must wait: it was sent FAILED, or has
+    /// yielded.
     sent_failed: BTreeSet<Request>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Lock {
     request: Request,
-    /// It was sent INQUIRE; once is enough.
+    /// Whether its process was sent INQUIRE. That is done only once for each grant.
     inquired: bool,
 }
 

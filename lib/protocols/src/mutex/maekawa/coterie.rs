@@ -19,6 +19,7 @@ use super::projective_plane::{ORDER_MAX, difference_set, points};
 /// The request sets of the processes `n1` to `nN`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Coterie {
+    /// The set of `n1`, then that of `n2`, and so on.
     sets: Vec<BTreeSet<NodeId>>,
 }
 
@@ -93,7 +94,7 @@ impl Coterie {
         Ok(Coterie { sets: (0..processes).map(set).collect() })
     }
 
-    /// Given sets, beginning with that of `n1`.
+    /// A coterie of the given sets, of which the first is that of `n1`.
     ///
     /// # Errors
     ///
@@ -121,7 +122,9 @@ impl Coterie {
         Ok(coterie)
     }
 
-    /// Gives each process the line shifted by its index. Points beyond the processes wrap around.
+    /// Gives each process the line shifted by its index, modulo the plane's `points`. If there are
+    /// fewer processes than points, a point belongs to the process whose index it equals modulo
+    /// `processes`.
     fn shifts(line: &[u32], points: u32, processes: u32) -> Self {
         let set = |own: u32| line.iter().map(|point| process((point + own) % points % processes)).collect();
         Coterie { sets: (0..processes).map(set).collect() }
@@ -159,6 +162,7 @@ impl Coterie {
     }
 }
 
+/// The process with this index: 0 is `n1`.
 fn process(index: u32) -> NodeId {
     NodeId(u64::from(index) + 1)
 }

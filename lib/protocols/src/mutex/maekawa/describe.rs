@@ -21,6 +21,8 @@ pub struct Setup {
 
 impl Describe for Maekawa {
     type Config = Setup;
+    /// The counts for the check of fairness, and the latest state of each process. That check needs
+    /// all processes, but `observe` gets only one at a time.
     type History = (invariants::Fairness, BTreeMap<NodeId, Maekawa>);
 
     const INVARIANTS: &'static [StateInvariant<Self>] = &[
@@ -28,6 +30,7 @@ impl Describe for Maekawa {
         StateInvariant {
             property: "waiting requests have failed",
             holds: |all| {
+                // Only rule 6 of `mod.rs` ensures this invariant, and only full handling has it.
                 let with_rule_6 = |(_, one): &(_, &Maekawa)| one.config.handling == DeadlockHandling::Full;
                 invariants::waiting_were_sent_failed(all.iter().copied().filter(with_rule_6))
             },
@@ -98,6 +101,7 @@ impl Describe for Maekawa {
     }
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self { body: Body::Request(request), .. } => "request {request}";

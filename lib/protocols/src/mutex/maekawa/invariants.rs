@@ -12,12 +12,13 @@ use super::{Attempt, DeadlockHandling, Maekawa, Request};
 #[allow(deprecated)]
 pub use crate::released::the_overtaken_know;
 
-/// How often another process may enter before one whose request is known to all its arbiters.
+/// How often another process may enter ahead of a waiting request, once all arbiters of that
+/// request know it.
 ///
-/// Any other process shares an arbiter with the waiting one. Once that arbiter has granted it, it
-/// knows the time of the waiting request, so its next request has a later stamp and waits behind.
-/// So it can enter once by a request that it had already made, and once more by one that it made
-/// before the arbiter's next grant.
+/// Any other process shares an arbiter with the waiting one. A grant from that arbiter carries the
+/// arbiter's clock, so the process's next request has a later stamp than the waiting one, and
+/// queues behind it. The process can therefore enter once by a request that it had already made,
+/// and once more by one that it made before the arbiter's next grant.
 pub const BYPASSES_MAX: u64 = 2;
 
 /// Mutual exclusion: at most one process is inside (Maekawa 1985, section 1; Lamport's mutual
@@ -45,6 +46,8 @@ pub fn no_deadlock(processes: &BTreeMap<NodeId, &Maekawa>) -> Result<(), String>
         return Ok(());
     };
 
+    // Some process waits and none is inside, so this is a deadlock. The rest only explains it, by
+    // following each waiter to the holder of a permission that it lacks.
     let mut node = *first;
     let mut path: Vec<Wait> = Vec::new();
     while let Some(wait) = wait_of(node, processes) {
@@ -107,9 +110,10 @@ pub fn waiting_were_sent_failed<'a>(
 /// Fairness: counts which processes enter before others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fairness {
-    /// For each request that is known to all its arbiters, how often other processes have entered
+    /// For each request that is known to all its arbiters, how often each other process has entered
     /// since.
     waiting: BTreeMap<Request, BTreeMap<NodeId, u64>>,
+    /// The request that was inside at the last observation, so that each entry counts once.
     inside: Option<Request>,
     /// The highest count so far.
     pub bypasses_most: u64,

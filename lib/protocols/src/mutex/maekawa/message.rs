@@ -21,8 +21,8 @@ impl fmt::Display for Request {
     }
 }
 
-/// A message with its sender's Lamport clock. So a later request has a higher stamp than any
-/// request that its process may know of.
+/// A message with its sender's Lamport clock. The receiver adopts a higher clock, so its next
+/// request has a higher stamp than any request that it may know of.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The sender's clock.

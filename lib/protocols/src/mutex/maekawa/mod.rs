@@ -134,7 +134,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Full deadlock handling; leaves by command; asks itself without messages.
+    /// The options of `node` with its set from `coterie`. It has full deadlock handling, leaves at
+    /// its client's command, and asks itself without messages.
     pub fn of(coterie: &Coterie, node: NodeId) -> Self {
         Config {
             request_set: coterie.set(node),
@@ -276,6 +277,8 @@ impl Maekawa {
         }
     }
 
+    /// Sends a message. One to this process itself is handled at once, within this call, unless
+    /// `own_by_network` is set.
     fn send(&mut self, to: NodeId, body: Body, fx: &mut Effects<'_, Self>) {
         if to == self.me && !self.config.own_by_network {
             self.receive(self.me, body, fx);
@@ -298,7 +301,8 @@ impl Maekawa {
             Body::Grant(request) if self.is_current(request, from) => self.on_grant(from, fx),
             Body::Failed(request) if self.is_current(request, from) => self.on_failed(from, fx),
             Body::Inquire(request) if self.is_current(request, from) => self.on_inquire(from, fx),
-            // The request does not exist any more: return the permission.
+            // The grant is for no current request of this process. If the request was its own, it
+            // returns the permission, or the arbiter would stay locked.
             Body::Grant(request) => {
                 fx.note("maekawa.stale", 1);
                 if request.node == self.me {
@@ -309,6 +313,7 @@ impl Maekawa {
         }
     }
 
+    /// Applies one of the rules of this process's arbiter, and sends the messages that it returns.
     fn arbitrate(
         &mut self,
         fx: &mut Effects<'_, Self>,
@@ -344,7 +349,8 @@ impl Maekawa {
         }
     }
 
-    /// It cannot enter yet, so it answers the INQUIREs that it had put off (rule 3).
+    /// Processes a FAILED. The process cannot enter yet, so it answers the INQUIREs that it had put
+    /// off (rule 3).
     fn on_failed(&mut self, arbiter: NodeId, fx: &mut Effects<'_, Self>) {
         let Some(attempt) = &mut self.attempt else { return };
         attempt.failed.insert(arbiter);
@@ -374,6 +380,7 @@ impl Maekawa {
         }
     }
 
+    /// Returns an arbiter's permission with YIELD, if this process has it (rule 3).
     fn yield_grant(&mut self, arbiter: NodeId, fx: &mut Effects<'_, Self>) {
         let Some(attempt) = &mut self.attempt else { return };
         if attempt.grants.remove(&arbiter) {
@@ -401,6 +408,7 @@ impl Machine for Maekawa {
     fn step(&mut self, _: &Context<'_>, input: Input<Self>, fx: &mut Effects<'_, Self>) {
         match input {
             Input::Receive { from, message } => {
+                // An implausibly high clock is not adopted, because the own clock could overflow.
                 if message.clock <= credible_max(self.clock) {
                     self.clock = self.clock.max(message.clock);
                 }
@@ -424,6 +432,8 @@ impl Machine for Maekawa {
         view.list("queue", self.queue());
         view.show("clock", self.clock);
 
+        // `_set` is only for `pictures/mutex.rs`. It marks each arbiter as not asked (•), as having
+        // granted (✓), or as awaited (?).
         let mark = |arbiter: &NodeId| match &self.attempt {
             None => "•",
             Some(attempt) if attempt.grants.contains(arbiter) => "✓",

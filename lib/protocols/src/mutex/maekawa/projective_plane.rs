@@ -41,11 +41,13 @@ pub fn difference_set(order: u32) -> Option<Vec<u32>> {
     let (prime, exponent) = prime_power(order)?;
     let field = Field::new(prime, 3 * exponent);
     let points = points(order);
-    // The line through the points 1 = x⁰ and x = x¹. Besides x⁰ it contains all x + s with s in the
-    // field of `order` elements, which are 0 and the powers of xᴺ.
+    // x generates the field with q³ elements, and the point of an element xᵉ is e modulo N. This is
+    // the line through the points of 1 = x⁰ and x = x¹. Besides x⁰ it contains x + s for each s in
+    // the subfield with q elements, which are 0 and the powers of xᴺ.
     let scalars = (0..order - 1).map(|step| field.powers[(step * points) as usize]);
     let mut line: Vec<u32> =
         core::iter::once(0).chain(scalars).map(|s| field.log_of_x_plus(s) % points).collect();
+    // This is the point of x⁰.
     line.push(0);
     line.sort_unstable();
     Some(line)
@@ -74,6 +76,7 @@ struct Field {
 impl Field {
     fn new(prime: u32, degree: u32) -> Self {
         let size = prime.pow(degree);
+        // The candidates for the polynomial are tried in turn, until one is primitive.
         (1..size)
             .find_map(|polynomial| powers_of_x(prime, degree, polynomial))
             .map(|powers| Field { prime, powers })
@@ -94,6 +97,7 @@ impl Field {
 /// early, because then the polynomial is not primitive.
 fn powers_of_x(prime: u32, degree: u32, remainder: u32) -> Option<Vec<u32>> {
     let size = prime.pow(degree);
+    // The value of the highest digit's place.
     let top = prime.pow(degree - 1);
     let mut powers = Vec::with_capacity(size as usize - 1);
     let mut power = 1;
@@ -112,7 +116,7 @@ fn powers_of_x(prime: u32, degree: u32, remainder: u32) -> Option<Vec<u32>> {
     }
 }
 
-/// `a + factor · b`, digit by digit.
+/// `a + factor · b`, digit by digit and modulo `prime`, without carry.
 fn add_multiple(prime: u32, mut a: u32, factor: u32, mut b: u32) -> u32 {
     let mut place = 1;
     let mut sum = 0;

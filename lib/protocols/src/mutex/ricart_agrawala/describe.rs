@@ -27,7 +27,8 @@ impl Describe for Process {
         shared::exclusion(),
         StateInvariant {
             property: "one permission a pair",
-            // With `later_defers` a run continues until two processes are inside.
+            // The planted bug `later_defers` is exempt, so that its run goes on until two processes
+            // are inside.
             holds: |all| {
                 one_permission_a_pair(all.iter().copied().filter(|(_, one)| !one.options.later_defers))
             },
@@ -91,6 +92,7 @@ impl Describe for Process {
     }
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self::Request(stamp) => "request {stamp}";

@@ -183,12 +183,14 @@ pub struct Process {
     /// The highest stamp seen.
     clock: u64,
     attempt: Option<Attempt>,
-    /// The processes that have given their permission.
+    /// The processes whose permission it has. It is cleared on leaving, unless permissions are
+    /// kept.
     permissions: BTreeSet<NodeId>,
     /// The processes that wait for a REPLY, with the stamps of their requests.
     deferred: BTreeMap<NodeId, u64>,
     suspected: BTreeSet<NodeId>,
-    /// Whether it is silent after its start.
+    /// Whether it is still silent after its start, and so sends nothing and ignores all messages.
+    /// That happens only with a detector.
     is_silent: bool,
 }
 
@@ -225,8 +227,8 @@ impl Process {
         self.attempt.filter(|attempt| !attempt.is_inside).map(|attempt| attempt.stamp)
     }
 
-    /// Whether entries are in the order of the stamps: neither with kept permissions, nor where
-    /// processes return from a crash.
+    /// Whether processes enter in the order of their stamps. Kept permissions break that order, and
+    /// so does a detector, with which processes return from a crash.
     pub fn grants_in_order(&self) -> bool {
         !self.options.keeps_permissions && self.options.detector.is_none()
     }
@@ -270,6 +272,7 @@ impl Process {
         self.enter_if_permitted(fx);
     }
 
+    /// Whether it still needs the permission of a peer. It does without that of a suspect.
     fn lacks(&self, peer: NodeId) -> bool {
         !self.permissions.contains(&peer) && !self.suspected.contains(&peer)
     }
@@ -310,6 +313,7 @@ impl Process {
         }
         self.hear(from, message == Message::Join, fx);
         match message {
+            // An implausibly high stamp is dropped, because the clock could overflow.
             Message::Request(stamp) if stamp > credible_max(self.clock) => fx.note("mutex.nonsense", 1),
             Message::Request(stamp) => self.on_request(stamp, from, fx),
             Message::Reply(stamp) if self.waiting() == Some(stamp) => {
@@ -335,7 +339,8 @@ impl Process {
         }
 
         fx.send(from, Message::Reply(stamp));
-        // It had that process's permission, which it gives back with the reply, and still needs it.
+        // If it had the requester's permission, the reply has given that back. If its own client
+        // waits, it must ask again.
         if self.permissions.remove(&from)
             && let Some(stamp) = self.waiting()
         {
@@ -343,8 +348,8 @@ impl Process {
         }
     }
 
-    /// Notes a sign of life. A process that joins has missed or forgotten earlier requests, so they
-    /// are sent again.
+    /// Notes a sign of life. A process that joins, or was suspected, may have missed or forgotten
+    /// the current request, so that is sent again.
     fn hear(&mut self, from: NodeId, joins: bool, fx: &mut Effects<'_, Self>) {
         let Some(detector) = self.options.detector else { return };
         fx.arm(Timer::Suspect(from), detector.timeout..=detector.timeout);
@@ -426,6 +431,8 @@ impl Machine for Process {
         }
 
         let is_awaited = |peer: &NodeId| self.waiting().is_some() && self.lacks(*peer);
+        // `_peers` is only for `pictures/mutex.rs`. It marks permissions as awaited (?) or given
+        // (✓), and the replies that are deferred (•).
         let mut marks = Vec::new();
         for peer in &self.peers {
             if is_awaited(peer) {

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use synod_machine::NodeId;
 
-/// The ring, the same at all processes.
+/// The ring and its times. All processes must have the same.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// The processes in the order of the ring.

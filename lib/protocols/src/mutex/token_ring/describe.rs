@@ -67,6 +67,7 @@ impl Describe for Process {
     }
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self::Token(token) => "token {token:?}";

@@ -133,11 +133,14 @@ pub enum Timer {
 /// An inquiry of this process. Its number is the highest that the process knows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Inquiry {
+    /// The processes that have consented.
     consents: BTreeSet<NodeId>,
+    /// How often the inquiry was sent.
     attempts: u32,
 }
 
-/// How far the tokens have come, compared by number first and then by hops.
+/// A point in the history of tokens. Points are compared by the token's number, and then by its
+/// hops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Progress {
     number: Number,
@@ -161,7 +164,8 @@ pub struct Process {
     client: Option<RequestId>,
     is_inside: bool,
     token: Option<Token>,
-    /// Only tokens beyond this are accepted (rule 3).
+    /// The highest number that it knows, from a token, an inquiry or a refusal, with the hops of
+    /// that token. Only tokens beyond this are accepted (rule 3).
     known: Progress,
     inquiry: Option<Inquiry>,
     /// Whether it is silent after its start.
@@ -217,7 +221,8 @@ impl Process {
         self.config.ring.iter().copied().filter(|node| *node != self.me)
     }
 
-    /// Waits for the token from now on.
+    /// Restarts the timeout after which it misses the token. The timeout is random, so that
+    /// processes seldom inquire at the same time.
     fn await_token(&self, fx: &mut Effects<'_, Self>) {
         let patience = self.config.patience();
         fx.arm(Timer::Missing, patience..=2 * patience);
@@ -227,6 +232,7 @@ impl Process {
     fn on_token(&mut self, mut token: Token, fx: &mut Effects<'_, Self>) {
         token.absent.retain(|node| self.config.ring.contains(node));
         let Token { number, hops, .. } = token;
+        // Implausibly high counts are dropped, because the next ones could overflow.
         if number.count > credible_max(self.known.number.count) || hops > credible_max(self.known.hops) {
             fx.note("mutex.nonsense", 1);
             return;
@@ -239,6 +245,7 @@ impl Process {
         self.accept(token, fx);
     }
 
+    /// Takes a token, and then enters, lets it rest, or passes it on (rule 1).
     fn accept(&mut self, token: Token, fx: &mut Effects<'_, Self>) {
         self.known = Progress { number: token.number, hops: token.hops };
         self.end_inquiry(fx);
@@ -267,7 +274,8 @@ impl Process {
         }
         let Some(token) = &self.token else { return };
         if token.number < self.known.number {
-            // An inquiry came while this process was inside, so the others refuse this token.
+            // An inquiry came while this process was inside. The processes that consented to it
+            // refuse this token, so a new one is needed.
             self.inquire(fx);
             return;
         }
@@ -285,6 +293,7 @@ impl Process {
     /// Asks all others for their consent to a new token (rule 4).
     fn inquire(&mut self, fx: &mut Effects<'_, Self>) {
         self.token = None;
+        // Even without regeneration, the very first token has to be made.
         let is_first = self.known.number.count == 0;
         if self.config.regeneration == Regeneration::Never && !is_first {
             return;
@@ -300,7 +309,8 @@ impl Process {
         self.ask(fx);
     }
 
-    /// Repeats the inquiry to the silent processes, or makes the token without them (rule 6).
+    /// Sends the inquiry to the processes that have not consented. If all have, or the attempts are
+    /// used up, it makes the token without the rest (rule 6).
     fn ask(&mut self, fx: &mut Effects<'_, Self>) {
         let Some(inquiry) = &self.inquiry else { return };
         let missing: BTreeSet<NodeId> =
@@ -325,8 +335,9 @@ impl Process {
         }
     }
 
-    /// Makes a token with the consent of all others but the absent, and passes it on. If it is
-    /// alone it keeps it.
+    /// Makes a token with the consent of all others but the absent, and passes it on even if its
+    /// own client waits (rule 6). If all others are absent, it keeps the token and lets its client
+    /// in.
     fn regenerate(&mut self, absent: BTreeSet<NodeId>, fx: &mut Effects<'_, Self>) {
         let token = self.make_token(absent, fx);
         self.known.hops = token.hops;
@@ -351,7 +362,8 @@ impl Process {
             return;
         }
 
-        // A token with that number has been here, or a higher one is known.
+        // The inquiry is outdated if a token with its number has been here, or a higher number is
+        // known. A repeated inquiry is not outdated, and is answered again.
         let is_outdated = Progress::unseen(number) < self.known;
         self.known = self.known.max(Progress::unseen(number));
         if is_outdated || self.is_inside {
@@ -376,12 +388,15 @@ impl Process {
             && let Some(inquiry) = &mut self.inquiry
         {
             inquiry.consents.insert(from);
+            // All others have consented, so `ask` makes the token.
             if inquiry.consents.len() + 1 == self.config.ring.len() {
                 self.ask(fx);
             }
         }
     }
 
+    /// Gives up the inquiry with this `number`. `known` is the highest number that the refusing
+    /// process knows (rule 5).
     fn on_refusal(&mut self, number: Number, known: Number, fx: &mut Effects<'_, Self>) {
         if self.inquiry.is_none() || number != self.known.number {
             return;
