@@ -29,7 +29,8 @@ pub struct Config {
     pub write_back: bool,
     /// Whether a read repairs outdated copies.
     pub read_repair: bool,
-    /// Whether other nodes may stand in for those of the key that do not answer.
+    /// Whether other nodes may stand in for those of the key that do not answer (sloppy quorums). A
+    /// stand-in keeps the copy as a *hint*, and offers it to its owner until that has taken it.
     pub sloppy: bool,
     /// Time until nodes that have not answered are asked again and, with sloppy quorums, others in
     /// their place.
@@ -40,7 +41,7 @@ pub struct Config {
     pub offer_every: Duration,
     /// The highest number of hints. Further ones are neither stored nor acknowledged.
     pub hints_max: usize,
-    /// Hints that are offered at a time.
+    /// The most hints that are offered at a time.
     pub offers_max: usize,
     /// Number of records after which a checkpoint replaces the log.
     pub records_max: usize,
@@ -119,7 +120,8 @@ impl Config {
         Ok(())
     }
 
-    /// Whether every read quorum intersects every write quorum: R + W > N.
+    /// Whether every read quorum intersects every write quorum: R + W > N, and quorums are not
+    /// sloppy.
     pub fn quorums_intersect(&self) -> bool {
         self.read + self.write > self.copies && !self.sloppy
     }

@@ -1,4 +1,5 @@
-//! Formulas for the cost of quorum replication and the guarantees of partial quorums.
+//! Formulas for the cost of quorum replication and the guarantees of partial quorums. `copies` is
+//! N, `read` is R, and `write` is W.
 
 /// Messages of a register's read if the copies agree. The coordinator's own copy counts like the
 /// others.
@@ -25,6 +26,7 @@ pub fn meet(copies: u64, read: u64, write: u64) -> bool {
 /// `write` random copies: PBS k-staleness (Bailis, Venkataraman, Franklin, Hellerstein and Stoica,
 /// "Probabilistically Bounded Staleness", VLDB 2012, section 3.1, equation 2).
 pub fn within_versions(copies: u64, read: u64, write: u64, k: u32) -> f64 {
+    // The probability that the read's copies, drawn one by one, all lack one given write.
     let missed: f64 = (0..read)
         .map(|taken| copies.saturating_sub(write + taken) as f64 / (copies - taken) as f64)
         .product();

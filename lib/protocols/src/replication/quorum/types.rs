@@ -19,9 +19,9 @@ pub struct Serial(pub u64);
 /// The timers of a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Repeat the requests that were not answered.
+    /// The coordinator repeats the requests of this phase that were not answered.
     Again(Serial),
-    /// End the request.
+    /// The coordinator stops waiting for the answers of this phase.
     GiveUp(Serial),
     /// Offer hints to their owners.
     Offer,
@@ -31,6 +31,7 @@ pub(crate) fn list(parts: impl Iterator<Item: ToString>) -> String {
     parts.map(|part| part.to_string()).collect::<Vec<_>>().join(", ")
 }
 
+// This table defines the `Debug` texts that traces and diagrams show.
 words! {
     // A serial counts from a random number, so its last digits are enough.
     Serial { Self(number) => "#{}", number % 10_000; }

@@ -70,8 +70,9 @@ impl VersionedValue {
         }
     }
 
-    /// Whether a peer's copy is plausible, compared with this one: after the highest possible
-    /// counter no write could follow.
+    /// Whether the counters in a peer's copy are plausible, compared with those of this one. An
+    /// implausibly high one must be refused, because no write could follow the highest possible
+    /// counter.
     pub fn believes(&self, other: &VersionedValue) -> bool {
         match other {
             VersionedValue::Nothing => true,
@@ -97,7 +98,8 @@ impl VersionedValue {
         }
     }
 
-    /// The context that a reader returns with its next write.
+    /// The writes that these siblings include or have replaced. A reader passes this context to its
+    /// next write, which then replaces them. It is empty for a register.
     pub fn context(&self) -> VersionVector {
         match self {
             VersionedValue::Siblings(siblings) => siblings.context().clone(),

@@ -1,4 +1,6 @@
-//! Causal: a write is applied after all writes that its node had applied before.
+//! The causal level: a node applies a write only after all writes that the writer had applied
+//! before. A write carries these as a vector of counts, and waits in `delayed` until the receiver's
+//! own vector, `applied`, covers them.
 
 use synod_machine::NodeId;
 
@@ -32,10 +34,11 @@ impl Replica {
         seen: &VersionVector,
         fx: &mut Fx<'_>,
     ) {
-        // A write that depends on an impossible one would wait for ever.
+        // Implausibly high counts are dropped, or the write would wait for ever.
         let seen = seen.credible_to(&self.applied).map(|(writer, count)| (*writer, count)).collect();
         self.delayed.entry(from).or_default().push_back(Update { key, value, seen });
         self.apply_delayed();
+        // The new write is the last of its writer, so it waits if any of them does.
         if self.delayed.contains_key(&from) {
             fx.note("memory.delayed", 1);
         }

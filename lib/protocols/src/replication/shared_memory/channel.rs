@@ -9,7 +9,8 @@ use alloc::vec::Vec;
 
 use super::{Body, Message};
 
-/// How far a packet may be ahead of its turn. A higher number is impossible or comes again later.
+/// How far a packet may be ahead of its turn. One with a higher number is dropped: either it is
+/// invalid, or it will be sent again.
 const EARLY_MAX: u64 = 10_000;
 /// How many packets are sent again after one report.
 const RESENT_MAX: usize = 100;
@@ -17,7 +18,7 @@ const RESENT_MAX: usize = 100;
 /// Both directions between this node and one other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Channel {
-    /// How many packets the other node has reported.
+    /// How many of this node's packets the other node has reported as received.
     confirmed: u64,
     /// The packets that it has not reported, oldest first.
     unconfirmed: VecDeque<Body>,
@@ -28,7 +29,7 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    /// The next packet.
+    /// Numbers a new packet and keeps a copy. Returns the message for the caller to send.
     pub(super) fn send(&mut self, body: Body) -> Message {
         self.unconfirmed.push_back(body.clone());
         Message::Packet { number: self.confirmed + self.unconfirmed.len() as u64, body }
@@ -52,8 +53,8 @@ impl Channel {
         self.received
     }
 
-    /// The other node has received so many packets. Returns the next ones that it lacks. A number
-    /// beyond the last packet is impossible and ignored.
+    /// Notes that the other node has received `count` packets in order. Returns the next ones that
+    /// it lacks, to be sent again. A count beyond the last packet is impossible and ignored.
     pub(super) fn confirm(&mut self, count: u64) -> Vec<Message> {
         let newly = count.saturating_sub(self.confirmed);
         if newly > self.unconfirmed.len() as u64 {

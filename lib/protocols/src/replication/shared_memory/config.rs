@@ -42,7 +42,8 @@ impl fmt::Display for Level {
 pub struct Config {
     /// The level of consistency.
     pub level: Level,
-    /// Sequential only: writes are answered at once, and reads wait. Otherwise the other way round.
+    /// Whether writes are answered at once, so that reads may have to wait. Otherwise reads are
+    /// answered at once, and writes wait. It matters only at the sequential level.
     pub fast_writes: bool,
     /// Time after which an operation fails that the sequencer has not ordered.
     pub patience: Duration,

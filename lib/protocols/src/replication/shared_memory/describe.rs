@@ -9,6 +9,7 @@ use synod_machine::{Arguments, Describe, NodeId, TextError, messages, parse, wor
 use super::{Body, Command, Config, Key, Level, Message, Replica, Reply, Stamp, Timer, Value, Version};
 
 impl Describe for Replica {
+    /// All nodes, and the options of each.
     type Config = (Vec<NodeId>, Config);
     type History = ();
 
@@ -54,6 +55,7 @@ fn assignments(copies: impl Iterator<Item = (Key, Value)>) -> String {
     copies.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message {
         Self::Packet { body: Body::Request(command), .. } => "request {command:?}";

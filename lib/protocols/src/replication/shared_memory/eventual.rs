@@ -1,4 +1,4 @@
-//! Eventual: the write with the latest stamp stays, in whatever order writes arrive.
+//! The eventual level: the write with the latest stamp stays, in whatever order writes arrive.
 
 use super::{Fx, Key, Message, Replica, Stamp, Value, Version};
 use crate::credible::credible_max;
@@ -15,6 +15,7 @@ impl Replica {
 
     /// Takes over another node's version if it is later.
     pub(super) fn merge(&mut self, key: Key, version: Version, fx: &mut Fx<'_>) {
+        // An implausibly high counter is dropped, because the clock could overflow.
         if version.stamp.counter > credible_max(self.clock) {
             fx.note("memory.nonsense", 1);
             return;

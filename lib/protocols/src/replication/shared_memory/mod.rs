@@ -134,10 +134,12 @@ pub struct Replica {
     peers: Vec<NodeId>,
     config: Config,
     copies: BTreeMap<Key, Version>,
+    /// The reliable channel to each peer with which this node exchanges packets. With a total
+    /// order, channels join only the sequencer and the others. The eventual level has none.
     channels: BTreeMap<NodeId, Channel>,
     /// Operations that wait for the total order, oldest first.
     waiting: VecDeque<Waiting>,
-    /// The number of operations that have waited.
+    /// The number of the last operation that was put into `waiting`.
     serial: u64,
     /// Causal: how many writes of each node are applied here.
     applied: VersionVector,
@@ -202,6 +204,7 @@ impl Replica {
         self.copies.insert(key, Version { value, stamp: Stamp::default() });
     }
 
+    /// Sends a packet on the reliable channel to a peer.
     fn send(&mut self, to: NodeId, body: Body, fx: &mut Fx<'_>) {
         if let Some(channel) = self.channels.get_mut(&to) {
             fx.send(to, channel.send(body));
@@ -319,6 +322,7 @@ impl Machine for Replica {
         }
 
         let level = self.config.level;
+        // `_copies` is only for `pictures/replication.rs`, which draws a column for each pair.
         let mut copies = Vec::new();
         for (key, value) in self.copies() {
             copies.push((alloc::format!("{level:?}/{key}"), alloc::format!("{value:?}")));

@@ -1,4 +1,9 @@
-//! Linearizable and sequential: a sequencer puts operations into one order.
+//! The linearizable and the sequential level: a sequencer puts operations into one order.
+//!
+//! A node sends its client's operation to the sequencer, and answers when it comes back in the
+//! order. At the sequential level reads are *local*: they get no place in the order. With *fast
+//! writes* a write is answered before it has its place, so a local read must wait until the node's
+//! earlier writes have come back.
 
 use synod_machine::{NodeId, RequestId};
 
@@ -7,11 +12,12 @@ use super::{Body, Command, Fx, Level, Replica, Reply, Timer};
 /// An operation of this node's client that waits for the total order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Waiting {
+    /// The number that identifies it in `Timer::GiveUp`.
     serial: u64,
     /// The request to answer; `None` if it was answered already.
     client: Option<RequestId>,
     command: Command,
-    /// A read that gets no place in the order, but waits for the writes before it.
+    /// Whether it is a read that gets no place in the order, but waits for the writes before it.
     is_local: bool,
 }
 
@@ -48,8 +54,8 @@ impl Replica {
         }
     }
 
-    /// The sequencer's part: this operation is the next. A write goes to all nodes, and a read only
-    /// to its origin.
+    /// Makes an operation the next in the total order. Only the sequencer does this. A write goes
+    /// to all nodes, and a read only to its origin.
     pub(super) fn sequence(&mut self, origin: NodeId, command: Command, fx: &mut Fx<'_>) {
         let concerned = |node: NodeId| node == origin || !command.is_read();
         for peer in self.peers.clone().into_iter().filter(|peer| concerned(*peer)) {
@@ -74,8 +80,8 @@ impl Replica {
             fx.note("memory.nonsense", 1);
             return;
         };
-        // Operations of one node keep their order, so there is none before it, unless a peer has
-        // sent nonsense in its place.
+        // The operations of one node keep their order, so this one is the oldest that waits. An
+        // older one is left only if a peer has sent nonsense in its place, and then it fails.
         for lost in self.waiting.drain(..index) {
             finish(lost, Reply::Unavailable, fx);
         }
@@ -83,14 +89,15 @@ impl Replica {
         if let Some(delivered) = self.waiting.pop_front() {
             finish(delivered, self.result(command), fx);
         }
-        // Reads that waited only for this write.
+        // The local reads that come next have waited only for this write.
         while let Some(read) = self.waiting.pop_front_if(|waiting| waiting.is_local) {
             let reply = self.result(read.command);
             finish(read, reply, fx);
         }
     }
 
-    /// The client has waited long enough. Its operation may still take effect.
+    /// Tells a client that its operation has timed out. The operation stays in `waiting`, because
+    /// it may still take effect.
     pub(super) fn give_up(&mut self, serial: u64, fx: &mut Fx<'_>) {
         let waiting = self.waiting.iter_mut().find(|waiting| waiting.serial == serial);
         if let Some(waiting) = waiting

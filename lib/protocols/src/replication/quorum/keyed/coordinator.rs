@@ -1,5 +1,10 @@
 //! The coordinator of a client's request: it sends it to all nodes of a key and waits for enough
 //! answers.
+//!
+//! A request goes through phases, and messages name their phase by a `Serial`. A read fetches R
+//! copies, and then either writes the newest back to W nodes or repairs outdated copies. A
+//! register's write (`Versions::Tags`) fetches R copies to choose a higher tag, and stores at W. A
+//! write with vectors only stores; its *dot* names it by this node and a counter.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -20,18 +25,21 @@ pub(super) struct Operation<K> {
     key: K,
     /// The key's nodes.
     preference: Vec<NodeId>,
-    /// Nodes that stand in for others, and the nodes that they replace.
+    /// With sloppy quorums, each node that stands in for a silent one, with the node that it
+    /// replaces.
     stand_ins: BTreeMap<NodeId, NodeId>,
     phase: Phase,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Phase {
-    /// Waiting for R copies.
+    /// The coordinator waits for R copies. `copies` has the answers so far.
     Fetch { copies: BTreeMap<NodeId, VersionedValue>, purpose: Purpose },
-    /// Waiting for W nodes to store it.
+    /// The coordinator sends `copy` to the nodes, and `at` has those that have stored it. The
+    /// client gets `reply` when these are W.
     Store { copy: VersionedValue, at: BTreeSet<NodeId>, reply: Reply },
-    /// The client has its answer. Copies that arrive late are still repaired.
+    /// The client has its answer, but nodes that answer late are still repaired. `copy` is the
+    /// result of the read, and `copies` has the nodes that have answered.
     Repair { copy: VersionedValue, copies: BTreeSet<NodeId> },
 }
 
@@ -43,7 +51,8 @@ enum Purpose {
 }
 
 impl<K: RingKey> Quorum<K> {
-    /// Shows who has answered the newest read and the newest write of each key.
+    /// Shows which nodes have answered the newest read and the newest write of each key, for the
+    /// pictures, and which nodes the clients wait for.
     pub(super) fn inspect_operations(&self, view: &mut synod_machine::View) {
         let mut sets = BTreeMap::new();
         for Operation { key, phase, .. } in self.operations.values() {
@@ -79,6 +88,7 @@ impl<K: RingKey> Quorum<K> {
         }
     }
 
+    /// Registers a phase under a new serial, and arms its timers. The caller sends the requests.
     fn begin(&mut self, operation: Operation<K>, fx: &mut Fx<'_, K>) -> Serial {
         let serial = self.serial(fx);
         self.operations.insert(serial, operation);
@@ -87,7 +97,8 @@ impl<K: RingKey> Quorum<K> {
         serial
     }
 
-    /// Unique even across restarts, or late answers to old requests would count.
+    /// A new serial. The first one is random, so that late answers to requests from before a
+    /// restart do not count. The shift leaves room to count up.
     fn serial(&mut self, fx: &mut Fx<'_, K>) -> Serial {
         if self.next == Serial(0) {
             self.next = Serial(fx.entropy() >> 1);
@@ -117,11 +128,13 @@ impl<K: RingKey> Quorum<K> {
             Some(VersionedValue::Siblings(siblings)) => siblings.clone(),
             _ => Siblings::default(),
         };
-        // A client's context comes from a read, so impossible parts of it are ignored.
+        // A genuine context comes from a read, so implausibly high counters in it are ignored.
         let seen = seen.credible_to(siblings.context()).map(|(node, counter)| (*node, counter)).collect();
         let dot: Dot = siblings.put(self.me, &seen, value);
         let copy = VersionedValue::Siblings(siblings);
         let reply = Reply::Written { dot: Some(dot) };
+        // Each of the key's N nodes can add siblings without knowing of the others, so each may
+        // fill only an Nth of the limit.
         if weight(&copy) > K::SIBLINGS_BYTES_MAX / self.config.copies {
             fx.reply(id, Reply::Full);
             return;
@@ -177,6 +190,8 @@ impl<K: RingKey> Quorum<K> {
             lacking.map(|node| (node, operation.owner_for(node))).collect();
 
         let me = self.me;
+        // The write that stores this node's own copy; `None` if this node is no receiver, or has no
+        // room for a hint.
         let own_write = match to.iter().find(|(node, _)| *node == me) {
             Some((_, owner)) => self.accept(*owner, &key, &copy, fx),
             None => None,
@@ -250,6 +265,7 @@ impl<K: RingKey> Quorum<K> {
             newest.merge(copy);
         }
 
+        // This builds the request's next phase, from all else that it had.
         let operation = |phase| Operation { id, key, preference, stand_ins, phase };
         match purpose {
             Purpose::Write(value) => {
@@ -279,6 +295,7 @@ impl<K: RingKey> Quorum<K> {
     }
 
     /// Repairs outdated copies after the client was answered, also those that arrive later.
+    /// `operation` builds the request with a new phase.
     fn repair_late(
         &mut self,
         operation: impl FnOnce(Phase) -> Operation<K>,
@@ -298,6 +315,8 @@ impl<K: RingKey> Quorum<K> {
             self.repair(node, &operation.key, newest.clone(), fx);
         }
 
+        // The phase keeps the serial of the fetch, which the late answers carry. They are awaited
+        // only briefly, and not requested again.
         if copies.len() < operation.preference.len() {
             self.operations.insert(serial, operation);
             fx.arm(Timer::GiveUp(serial), self.config.again_after..=self.config.again_after);
@@ -408,6 +427,7 @@ impl<K> Operation<K> {
         self.preference.iter().chain(self.stand_ins.keys()).copied()
     }
 
+    /// The node that `node` stands in for; `None` if it is one of the key's own nodes.
     fn owner_for(&self, node: NodeId) -> Option<NodeId> {
         self.stand_ins.get(&node).copied()
     }

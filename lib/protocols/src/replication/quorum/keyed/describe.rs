@@ -71,6 +71,7 @@ impl Describe for Quorum {
     }
 }
 
+/// Parses dots such as `n1:3,n2:1` into the context of a write.
 fn context(dots: &str) -> Result<VersionVector, TextError> {
     let dot = |text: &str| {
         let (node, counter) =
@@ -80,6 +81,7 @@ fn context(dots: &str) -> Result<VersionVector, TextError> {
     dots.split(',').map(dot).collect()
 }
 
+// These tables define the `Debug` texts that traces and diagrams show.
 messages! {
     Message<K> {
         Self::Fetch { key, .. } => "fetch {key:?}";

@@ -30,7 +30,7 @@ pub fn converged<'a, K: RingKey + 'a>(
 }
 
 /// With `R + W > N` a read includes every write that was complete when the read began (Gifford
-/// 1979, section 2).
+/// 1979, section 2). `complete` identifies such a write. This check is only for vectors.
 pub fn not_stale(key: &impl RingKey, read: &Reply, complete: &Dot) -> Result<(), String> {
     match read {
         Reply::Values { context, .. } if !context.contains(complete) => Err(format!(

@@ -1,8 +1,12 @@
 //! Quorum replication of [keys and values of bytes](crate::data).
 //!
+//! The module above explains the rules. This file has the state of a node, its log and its step.
+//! `coordinator.rs` handles the requests of clients, `replica.rs` those of coordinators, and
+//! `hints.rs` hands over the copies that were kept for other nodes.
+//!
 //! Only memory limits the number of keys. With vectors, the siblings of one key are limited by
-//! [`SIBLINGS_BYTES_MAX`], so that no message or write exceeds 8 MiB. The type parameters serve only
-//! the [machine with numbers as keys](super::Quorum).
+//! [`SIBLINGS_BYTES_MAX`], so that no message or write exceeds 8 MiB. The type parameters serve
+//! only the [machine with numbers as keys](super::Quorum).
 
 mod coordinator;
 mod describe;
@@ -42,20 +46,24 @@ pub struct Quorum<K = Key> {
     copies: BTreeMap<K, VersionedValue>,
     /// Copies kept for other nodes, by owner and key.
     hints: BTreeMap<(NodeId, K), VersionedValue>,
+    /// The requests that it coordinates, by the serial of their current phase.
     operations: BTreeMap<Serial, Operation<K>>,
+    /// The last serial that was given out; 0 before the first request since the start.
     next: Serial,
-    /// The last write, and the last one that is durable.
+    /// The last write to the log; 0 if there was none since the start.
     last: Ticket,
+    /// The last write that is durable.
     durable: Ticket,
     /// This node's answers to itself, by the write that they wait for.
     local_answers: BTreeMap<Ticket, Vec<LocalAnswer>>,
     /// Records in the log since the last checkpoint.
     records: usize,
-    /// The records that the last checkpoint took, if it took more than one.
+    /// The number of records in the last checkpoint, less one. The next checkpoint waits for as
+    /// many more records, so that large checkpoints are rare.
     rewritten: usize,
 }
 
-/// An answer of a node to itself.
+/// An answer of a node to its own request, when it coordinates a key of which it has a copy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum LocalAnswer {
     Fetched { serial: Serial, copy: VersionedValue },
@@ -115,16 +123,20 @@ impl<K: RingKey> Quorum<K> {
         self.ring.replicas(key.position(&self.ring), self.config.copies)
     }
 
+    /// Whether the copy in a message has plausible counters. After the highest possible counter, no
+    /// write of the key could follow.
     fn is_credible(&self, message: &Message<K>) -> bool {
         let (key, copy) = match message {
             Message::Store { key, copy, .. } | Message::Offer { key, copy } => (Some(key), copy),
             Message::Fetched { serial, copy } => (self.operations.get(serial).map(Operation::key), copy),
             Message::Fetch { .. } | Message::Stored { .. } | Message::Taken { .. } => return true,
         };
+        // There is no key if the answer is for a request that has ended. It is ignored anyway.
         key.is_none_or(|key| self.merged_copy(key).believes(copy))
     }
 
-    /// Logs a record, or after many a checkpoint that replaces them.
+    /// Logs a change that is already made in memory. After many records it writes a checkpoint,
+    /// which replaces them. Returns the write after which the change is durable.
     fn record(&mut self, record: Record<K>, fx: &mut Fx<'_, K>) -> Ticket {
         self.records += 1;
         if self.records <= self.config.records_max.saturating_add(self.rewritten) {
@@ -133,7 +145,9 @@ impl<K: RingKey> Quorum<K> {
         }
 
         let records = self.checkpoint();
-        // Older records may outlast the cut, and single copies do not undo a hint among them.
+        // A restart may still find records from before the checkpoint. `All` overrides them, but a
+        // checkpoint of separate records removes no hint. So this record, which may be a
+        // `HandedOver`, is written too.
         if !matches!(records[..], [Record::All { .. }]) {
             fx.write(record);
         }
@@ -145,8 +159,8 @@ impl<K: RingKey> Quorum<K> {
         self.last
     }
 
-    /// One record for little data, and otherwise one for each copy. Those only repeat what the log
-    /// says, so a crash between them does no harm.
+    /// The records of a checkpoint: a single one for little data, and otherwise one for each copy
+    /// and hint. Those only repeat what the log says, so a crash between them does no harm.
     fn checkpoint(&self) -> Vec<Record<K>> {
         let copies = self.copies.clone().into_iter();
         let hints = self.hints.clone().into_iter();
@@ -181,10 +195,10 @@ impl<K: RingKey> Quorum<K> {
     }
 }
 
-/// At least the encoded length of a copy.
+/// An upper bound on the bytes of a copy when it is encoded.
 fn weight(copy: &VersionedValue) -> usize {
-    /// What is allowed for the copy itself, for an entry of its context, and for each value beside
-    /// its bytes.
+    /// The bytes that are counted for the copy itself, for each entry of its context, and for each
+    /// value in addition to its length.
     const OVERHEAD_BYTES: usize = 32;
 
     let context_bytes = OVERHEAD_BYTES * copy.context().len();
@@ -237,7 +251,8 @@ impl<K: RingKey> Machine for Quorum<K> {
     }
 
     fn inspect(&self, view: &mut View) {
-        /// The most keys that a picture gets.
+        /// The most keys in `_copies`. Like all entries whose names begin with `_`, it is only for
+        /// `pictures/replication.rs`.
         const SHOWN_MAX: usize = 8;
 
         let Config { copies, read, write, .. } = self.config;

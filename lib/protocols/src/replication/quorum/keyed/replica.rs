@@ -1,26 +1,30 @@
 //! A node that has copies: it merges the copies that it receives, and acknowledges them once they
 //! are durable.
+//!
+//! With sloppy quorums a node also stands in for others. It keeps such a copy apart from its own,
+//! as a *hint* for the copy's *owner*.
 
 use synod_machine::{NodeId, Ticket};
 
 use super::{Fx, LocalAnswer, Message, Quorum, Record, RingKey, Serial, VersionedValue, weight};
 
-/// A copy of up to this weight is logged even if nothing changed. That costs little, and saved runs
-/// depend on it.
+/// A copy of up to this many bytes is logged even if a merge has not changed it. That costs little,
+/// and saved runs of the laboratory depend on these writes.
 const RELOGGED_BYTES_MAX: usize = 1 << 10;
 
 impl<K: RingKey> Quorum<K> {
     /// Answers with the copy of a key, including copies that are kept for other nodes.
     pub(super) fn on_fetch(&mut self, from: NodeId, serial: Serial, key: &K, fx: &mut Fx<'_, K>) {
         let copy = self.merged_copy(key);
-        // The answer waits until the copy is durable. Otherwise a later read could return less, or
-        // a dot that was seen could be used again.
+        // The answer waits until the copy is durable. Otherwise, after a crash, a later read could
+        // return less, or this node could give a new write the id (the dot) of one that was seen.
         match self.unsynced() {
             Some(ticket) => fx.hold(ticket, |fx| fx.send(from, Message::Fetched { serial, copy })),
             None => fx.send(from, Message::Fetched { serial, copy }),
         }
     }
 
+    /// This node's own copy of a key, merged with all hints for that key.
     pub(super) fn merged_copy(&self, key: &K) -> VersionedValue {
         let mut copy = self.copies.get(key).cloned().unwrap_or_default();
         for (_, kept) in self.hints.iter().filter(|((_, hinted), _)| hinted == key) {
@@ -29,7 +33,7 @@ impl<K: RingKey> Quorum<K> {
         copy
     }
 
-    /// Stores a copy for another node's request.
+    /// Stores a copy for another node's request. A repair has no `serial`, and gets no answer.
     pub(super) fn on_store(
         &mut self,
         from: NodeId,
@@ -45,8 +49,8 @@ impl<K: RingKey> Quorum<K> {
         }
     }
 
-    /// Merges a copy into this node's own, or keeps it apart for its owner. Returns the write after
-    /// which it is durable, or `None` if there is no room.
+    /// Merges a copy into this node's own, or keeps it as a hint if `owner` is another node.
+    /// Returns the write after which it is durable, or `None` if there is no room for a hint.
     pub(super) fn accept(
         &mut self,
         owner: Option<NodeId>,
@@ -71,6 +75,7 @@ impl<K: RingKey> Quorum<K> {
         let ours = self.copies.entry(key.clone()).or_default();
         let has_changed = ours.merge(copy);
         if !has_changed && weight(ours) > RELOGGED_BYTES_MAX {
+            // The copy is in the log already, but that write may not be durable yet.
             return self.last;
         }
         let copy = ours.clone();
@@ -93,7 +98,8 @@ impl<K: RingKey> Quorum<K> {
         (self.last > self.durable).then_some(self.last)
     }
 
-    /// An answer of this node to itself, which counts only when it is durable, like the others'.
+    /// Passes this node's answer to its own coordinator. Like the answers of others, it counts only
+    /// when all writes so far are durable.
     pub(super) fn answer_self(&mut self, answer: LocalAnswer, fx: &mut Fx<'_, K>) {
         match self.unsynced() {
             Some(ticket) => self.local_answers.entry(ticket).or_default().push(answer),

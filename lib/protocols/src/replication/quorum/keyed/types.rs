@@ -13,7 +13,7 @@ use crate::clocks::{Dot, VersionVector};
 use crate::data::{Key, Value};
 use crate::routing::hash_ring::HashRing;
 
-/// A type of keys.
+/// A type of keys: bytes, or the numbers of the released machine.
 pub trait RingKey: Data + Ord {
     /// The type of the values in commands.
     type Value: Data + Into<Bytes> + AsRef<[u8]>;
@@ -79,7 +79,8 @@ pub enum Command<K = Key, V = Value> {
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The answer to a read. A register has at most one value; siblings are ordered by their dots.
+    /// The answer to a read. A register has at most one value. Siblings are ordered by their
+    /// *dots*, each of which names a write by its coordinator and a counter.
     Values {
         /// The values.
         values: Vec<Bytes>,
@@ -185,7 +186,7 @@ pub enum Record<K = Key> {
     All {
         /// The copies.
         copies: Vec<(K, VersionedValue)>,
-        /// The copies kept for others.
+        /// The copies kept for other nodes, by owner and key.
         hints: Vec<((NodeId, K), VersionedValue)>,
     },
 }
