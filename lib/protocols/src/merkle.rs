@@ -55,10 +55,12 @@ pub fn digest_of(value: &(impl Hash + ?Sized)) -> Digest {
     hasher.finish().max(1)
 }
 
-/// The positions that begin with `prefix`, at a level of the tree.
+/// A node of the tree: the range of all positions that begin with certain hexadecimal digits, one
+/// digit for each level below the root.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Range {
     level: u8,
+    /// The leading bits that all its positions share, four for each level, in the lowest bits.
     prefix: u64,
 }
 
@@ -123,6 +125,8 @@ impl Range {
     /// Whether this is a valid range in a tree with so many levels. This checks ranges that a peer
     /// sent.
     pub fn is_sound(self, levels: u8) -> bool {
+        // The prefix must have no more digits than the level. At the last level every prefix is
+        // valid, and a shift by 64 bits would overflow.
         self.level <= levels
             && (self.level == LEVELS_MAX || self.prefix >> (u32::from(self.level) * LEVEL_BITS) == 0)
     }
@@ -142,6 +146,7 @@ impl fmt::Debug for Range {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MerkleTree {
     levels: u8,
+    /// The digest of each entry, by position.
     entries: BTreeMap<u64, Digest>,
     /// The digests of the ranges that are not empty.
     nodes: BTreeMap<Range, Digest>,
@@ -196,8 +201,8 @@ impl MerkleTree {
         range.children().map(|child| (child, self.digest(child))).filter(|(_, digest)| *digest != 0).collect()
     }
 
-    /// The children of `range` in which this tree differs from one where they have the given
-    /// digests.
+    /// The children of `range` in which this tree differs from another one. `children` is what
+    /// [`MerkleTree::children`] returns for that range in the other tree.
     pub fn differing(&self, children: &[(Range, Digest)], range: Range) -> Vec<Range> {
         if self.is_leaf(range) {
             return Vec::new();
@@ -223,6 +228,7 @@ impl MerkleTree {
             entry.hash(&mut hasher);
             empty = false;
         }
+        // Zero stands for an empty range, so no other range may have that digest.
         self.set(leaf, if empty { 0 } else { hasher.finish().max(1) });
 
         for level in (0..self.levels).rev() {

@@ -20,7 +20,8 @@ pub fn of_bytes(bytes: &[u8], seed: u64) -> u64 {
     mix(state.wrapping_add(GOLDEN) ^ bytes.len() as u64)
 }
 
-/// The position of point number `index` of the name `name`, which is a number here.
+/// The position of a name that is a number. Such a name can have many points on the ring, and
+/// `index` selects one of them.
 pub fn of_numbers(name: u64, index: u64, seed: u64) -> u64 {
     mix(mix(mix(seed ^ GOLDEN).wrapping_add(name)).wrapping_add(GOLDEN) ^ index)
 }

@@ -1,8 +1,10 @@
-//! The fields of messages, so that a test can replace each number, name and list in them.
+//! The fields of messages, so that a test can replace each number, name and list in them. The test
+//! with extreme messages uses this to check that machines survive absurd values. A *name* is a
+//! [`NodeId`].
 //!
-//! [`visit`] finds them through serde. A message with its own encoding, or with encrypted parts,
-//! names them with `fields!` instead. Patterns are whole, so a field that is added later and not
-//! named does not compile.
+//! [`visit`] finds the fields through serde. A message with its own encoding, or with encrypted
+//! parts, lists them with `fields!` instead. Its patterns have no `..`, so a field that is added
+//! later and not listed does not compile.
 
 mod tree;
 
@@ -18,7 +20,7 @@ use synod_machine::{Mono, NodeId, RequestId};
 
 use tree::Tree;
 
-/// The names that make a list of names longer.
+/// The ids of the nodes that are appended to make a list of names longer.
 const FRESH_NAMES: RangeFrom<u64> = 1_000..;
 
 /// Replaces each integer of up to 64 bits, each name and each length in a value, in order, with
@@ -26,6 +28,8 @@ const FRESH_NAMES: RangeFrom<u64> = 1_000..;
 /// stays as it is if the result cannot be decoded, because no peer could send that.
 pub fn visit<T: Serialize + DeserializeOwned>(value: &mut T, to: &mut dyn Visitor) {
     let Ok(mut tree) = Tree::of(value) else { return };
+    // The tree does not know the item type of an empty list, and fills it with names. After such a
+    // guess, the result counts only if it decodes to the very tree that was encoded.
     let mut guessed = false;
     tree.visit(to, &mut guessed);
     if let Ok(bytes) = tree.encode()
@@ -36,13 +40,13 @@ pub fn visit<T: Serialize + DeserializeOwned>(value: &mut T, to: &mut dyn Visito
     }
 }
 
-/// Visits every field of a value, and returns its replacement.
+/// Gets each field of a value in turn, and returns its replacement.
 pub trait Visitor {
-    /// A number of a type that ends at `most`.
+    /// Replaces a number. `most` has all bits of the number's type set.
     fn number(&mut self, number: u64, most: u64) -> u64;
-    /// The name of a node.
+    /// Replaces the name of a node.
     fn name(&mut self, name: NodeId) -> NodeId;
-    /// The length of a list.
+    /// Replaces the length of a list. The list is then cut or extended to that length.
     fn length(&mut self, length: usize) -> usize;
 }
 
@@ -60,7 +64,7 @@ macro_rules! fields {
     // A struct: `EntryId { term, index }`, or `Term(number)`.
     ($type:ty: $bound:tt) => {
         impl $crate::fields::Fields for $type {
-            // Only a program that calls it compiles it.
+            // With `inline`, only a program that calls the method compiles it.
             #[inline]
             fn visit(&mut self, to: &mut dyn $crate::fields::Visitor) {
                 let Self $bound = self;
@@ -71,7 +75,7 @@ macro_rules! fields {
     // An enum, by its variants.
     ($type:ty { $($variant:ident $bound:tt)* }) => {
         impl $crate::fields::Fields for $type {
-            // Only a program that calls it compiles it.
+            // With `inline`, only a program that calls the method compiles it.
             #[inline]
             fn visit(&mut self, to: &mut dyn $crate::fields::Visitor) {
                 match self {
@@ -118,6 +122,7 @@ impl Fields for NodeId {
 impl Fields for Duration {
     fn visit(&mut self, to: &mut dyn Visitor) {
         let seconds = to.number(self.as_secs(), u64::MAX);
+        // The highest number of seconds gives `Duration::MAX`.
         let nanos = if seconds == u64::MAX { 999_999_999 } else { self.subsec_nanos() };
         *self = Duration::new(seconds, nanos);
     }
@@ -162,6 +167,7 @@ impl<A: Fields, B: Fields> Fields for (A, B) {
 impl<T: Fields + Clone> Fields for Vec<T> {
     fn visit(&mut self, to: &mut dyn Visitor) {
         let length = to.length(self.len());
+        // A longer list repeats its items, so an empty one stays empty.
         *self = self.iter().cycle().take(length).cloned().collect();
         self.iter_mut().for_each(|value| value.visit(to));
     }

@@ -1,4 +1,7 @@
 //! A value as the tree of its fields: serde builds it, a visitor alters it, and postcard writes it.
+//!
+//! Postcard's format has no field names or types, only the values in order. So the tree, once
+//! encoded, can be decoded as the type of the original value. `visit` in `mod.rs` does that.
 
 use alloc::vec::Vec;
 use core::convert::Infallible;
@@ -20,13 +23,16 @@ macro_rules! tree {
         pub(super) enum Tree {
             /// The encoding of what no visitor sees, such as the variant of an enum.
             Fixed(Vec<u8>),
+            /// A sequence or a map. Its length is encoded, and a visitor may change it.
             List(Vec<Tree>),
+            /// A fixed number of parts, such as the fields of a struct. No length is encoded.
             Group(Vec<Tree>),
             $($leaf($type),)*
         }
 
         impl Tree {
-            /// Sets `guessed` if it has filled an empty list, whose type it cannot know.
+            /// Passes each field to the visitor. Sets `guessed` if it has filled an empty list with
+            /// names, although it cannot know the type of the items.
             pub fn visit(&mut self, to: &mut dyn Visitor, guessed: &mut bool) {
                 match self {
                     Tree::Fixed(_) => {}
@@ -65,13 +71,14 @@ impl Tree {
     }
 }
 
+/// Gives a list the length that the visitor wants, and then visits its items.
 fn visit_list(items: &mut Vec<Tree>, to: &mut dyn Visitor, guessed: &mut bool) {
     let length = to.length(items.len());
     if items.is_empty() && length > 0 {
         *guessed = true;
     }
     *items = match items.first() {
-        // A set would drop repeated names.
+        // Names are not repeated like other items, because a set would drop the copies.
         Some(Tree::Name(_)) | None => {
             items.drain(..).chain(FRESH_NAMES.map(NodeId).map(Tree::Name)).take(length).collect()
         }
@@ -80,6 +87,7 @@ fn visit_list(items: &mut Vec<Tree>, to: &mut dyn Visitor, guessed: &mut bool) {
     items.iter_mut().for_each(|item| item.visit(to, guessed));
 }
 
+/// Writes the parts as a tuple, for which postcard writes no length.
 fn without_length<S: Serializer>(parts: &[impl Serialize], to: S) -> core::result::Result<S::Ok, S::Error> {
     let mut tuple = to.serialize_tuple(parts.len())?;
     parts.iter().try_for_each(|part| tuple.serialize_element(part))?;
@@ -90,9 +98,10 @@ fn fixed(value: impl Serialize) -> Result<Tree> {
     postcard::to_vec(&value).map(Tree::Fixed)
 }
 
+/// The serializer whose output is a [`Tree`].
 struct Builder;
 
-/// The parts of a value so far, and what makes a tree of them.
+/// The parts of a compound value so far, and the function that joins them into one tree at its end.
 struct Parts {
     trees: Vec<Tree>,
     join: fn(Vec<Tree>) -> Tree,
@@ -104,14 +113,17 @@ impl Parts {
     }
 }
 
+/// Begins a variant of an enum. Its index is the first part, and its fields follow.
 fn variant(index: u32) -> Result<Parts> {
     Ok(Parts { trees: [fixed(index)?].into(), join: Tree::Group })
 }
 
+/// Joins keys and values, which alternate, into a list of pairs.
 fn map(parts: Vec<Tree>) -> Tree {
     Tree::List(parts.chunks(2).map(|entry| Tree::Group(entry.into())).collect())
 }
 
+/// Joins the fields of a `Duration` into one leaf. Another struct of that name stays a group.
 fn duration(parts: Vec<Tree>) -> Tree {
     match parts[..] {
         [Tree::U64(seconds), Tree::U32(nanos @ ..1_000_000_000)] => Tree::Time(Duration::new(seconds, nanos)),
@@ -119,6 +131,7 @@ fn duration(parts: Vec<Tree>) -> Tree {
     }
 }
 
+/// Declares methods of `Serializer` that each return one expression.
 macro_rules! methods {
     ($output:ty: $($method:ident($($name:tt: $type:ty),*) => $result:expr;)*) => {
         $(fn $method(self, $($name: $type),*) -> Result<$output> { $result })*
@@ -171,6 +184,7 @@ impl Serializer for Builder {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Tree> {
+        // `Some(())` encodes as the tag of `Some` alone.
         Ok(Tree::Group([fixed(Some(()))?, Tree::of(value)?].into()))
     }
 
@@ -196,6 +210,8 @@ impl Serializer for Builder {
     }
 }
 
+/// Implements serde's traits for compound values. Each method adds one part, and ignores the name
+/// of a field.
 macro_rules! parts {
     ($($trait:ident: $($method:ident($($name:ty)?))+;)*) => {$(
         impl ser::$trait for Parts {

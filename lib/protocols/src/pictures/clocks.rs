@@ -1,4 +1,10 @@
-//! Logical clocks, snapshots, and the synchronization of real clocks.
+//! The pictures and sentences of logical clocks, snapshots, and the synchronization of real clocks.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 
@@ -7,6 +13,7 @@ pub const LOGICAL: &[Picture] = &[Picture::marks("The clocks").label("clock").co
 pub const SNAPSHOT: &[Picture] =
     &[Picture::marks("The cut").cut("recorded {id}", "balance").carries("money {amount}")];
 
+/// The sentences of Chandy and Lamport's snapshot, and of the detection of a stable property.
 pub const MARKERS_SAY: &[Sentence] = &[
     Sentence::turning("reports detected {id}", "Snapshot {id} shows that all work has ended."),
     Sentence::turning(
@@ -35,6 +42,7 @@ pub const MARKERS_SAY: &[Sentence] = &[
     Sentence::new("sends money *", "{node} pays {to}, and keeps {balance}."),
 ];
 
+/// The sentences of Lai and Yang's snapshot.
 pub const COLOURS_SAY: &[Sentence] = &[
     Sentence::turning(
         "reports completed {id} of *",
@@ -57,6 +65,7 @@ pub const COLOURS_SAY: &[Sentence] = &[
     Sentence::new("sends money *", "{node} pays {to}, and keeps {balance}."),
 ];
 
+/// The curve that Cristian's algorithm, Berkeley's and NTP share.
 const OFFSETS: Picture = Picture::curve("Each clock beside the majority").value("_clock").clocks();
 
 pub const CRISTIAN: &[Picture] = &[

@@ -1,7 +1,14 @@
 //! The pictures and sentences of atomic commitment.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 
+/// Adds a label to each step that commits, aborts or votes no.
 const fn decisions(picture: Picture) -> Picture {
     picture
         .chip("reports commits *", Tone::Settled, "commits")
@@ -9,6 +16,7 @@ const fn decisions(picture: Picture) -> Picture {
         .chip("reports votes no *", Tone::Fault, "no")
 }
 
+/// The pictures of two-phase commit and of Paxos Commit.
 pub const IN_DOUBT: &[Picture] = &[decisions(Picture::marks("Locks and doubt").span(
     "has in doubt *, locks={locks}",
     Tone::Waiting,
@@ -22,7 +30,8 @@ pub const THREE_PHASES: &[Picture] = &[decisions(
         .span("has recovering *, locks=*", Tone::Waiting, "recovers"),
 )];
 
-/// The sentences of one protocol, followed by those that all have.
+/// The sentences of one protocol, followed by those that all share. The protocol's own come first,
+/// so they take precedence.
 macro_rules! with_common {
     ($($own:expr),* $(,)?) => {
         &[

@@ -1,4 +1,10 @@
-//! Consensus, and the limits of agreement.
+//! The pictures and sentences of consensus, and of the limits of agreement.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 

@@ -1,7 +1,14 @@
-//! Failure detectors, membership and gossip.
+//! The pictures and sentences of failure detectors, membership and gossip.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 
+/// A table of the state in which each node believes each other one to be.
 const fn beliefs(entry: &'static str) -> Picture {
     Picture::table("Who believes what")
         .pairs(entry)
@@ -116,7 +123,7 @@ pub const GOSSIP_SAYS: &[Sentence] = &[
         "gets heard knew * & reports loses interest in *",
         "{node} has met too many who knew it, and stops spreading the rumor.",
     ),
-    // A blind site never hears who knew it.
+    // This is for a site without feedback, which never hears whether its partners knew the rumor.
     Sentence::turning("reports loses interest in *", "{node} loses interest, and stops spreading the rumor."),
     Sentence::turning(
         "gets rumor * & reports news of *",

@@ -1,4 +1,6 @@
-//! The pictures and sentences of the mechanisms, by family. `docs/teach/pictures.md` explains both.
+//! The pictures and sentences of the mechanisms, by family. The web pages draw a run with its
+//! machine's pictures, and tell its steps with the sentences. `docs/teach/pictures.md` explains
+//! both.
 
 pub(crate) mod clocks;
 pub(crate) mod commit;

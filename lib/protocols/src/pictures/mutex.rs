@@ -1,7 +1,14 @@
 //! The pictures and sentences of mutual exclusion.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 
+/// The times during which each process waits or is inside. Every algorithm has this picture.
 const TURNS: Picture = Picture::marks("The turns").span("is inside", Tone::Focus, "inside").span(
     "is waiting",
     Tone::Waiting,
@@ -11,6 +18,7 @@ const TURNS: Picture = Picture::marks("The turns").span("is inside", Tone::Focus
 const REFUSED: Sentence =
     Sentence::new("command {what} & answers refused", "{node} cannot {what} now, and refuses its client.");
 
+/// A table with the first requests in the queue of each process.
 const fn queue(title: &'static str) -> Picture {
     Picture::table(title).pairs("_queue").tone("first=*", Tone::Focus, "may enter")
 }

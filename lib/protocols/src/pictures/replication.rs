@@ -1,4 +1,10 @@
-//! Replication and consistency.
+//! The pictures and sentences of replication and consistency.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence, Tone};
 
@@ -53,6 +59,7 @@ pub const QUORUM_SAYS: &[Sentence] = &[
     Sentence::new("gets stored", "{from} has stored the write."),
 ];
 
+/// The pictures of `shared_memory`.
 pub const MEMORY: &[Picture] = &[
     Picture::table("The copies")
         .pairs("_copies")
@@ -104,6 +111,7 @@ pub const MEMORY_SAYS: &[Sentence] = &[
     Sentence::new("timer exchange* & sends *", "{node} tells the others what it has."),
 ];
 
+/// The pictures of primary-backup and chain replication, which both run on the view service.
 pub const VIEWS: &[Picture] = &[Picture::table("The copies")
     .column("log/last", "_last")
     .column("log/committed", "_committed")

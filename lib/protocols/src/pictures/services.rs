@@ -1,7 +1,14 @@
-//! Remote calls and authentication.
+//! The pictures and sentences of remote calls and authentication.
+//!
+//! Each constant belongs to a machine's `PICTURES` or `SENTENCES`, from which the web pages draw
+//! and tell a run. Their strings refer to the entries of the machine's `inspect`, and match the
+//! `Debug` texts of its messages and events: `*` matches any text, and `{name}` captures it. The
+//! first sentence whose condition holds tells a step, so the order matters. A `turning` one also
+//! belongs to the short story of the run. [`Picture`] and [`Sentence`] have the full syntax.
 
 use synod_machine::{Picture, Sentence};
 
+/// An arrow leads from one stage to another. The stages are numbered from 1, in their order here.
 pub const RPC: &[Picture] = &[Picture::boxes("The way of a call")
     .stage("Client", "caller")
     .stage("Client", "stub")
@@ -60,6 +67,8 @@ pub const RPC_SAYS: &[Sentence] = &[
     Sentence::new("sends export *", "{node} registers its interface with the binder."),
 ];
 
+/// The picture of lightweight RPC. The letters A to F are the names by which the machine reports
+/// the copies of a call's data.
 pub const LRPC: &[Picture] = &[Picture::boxes("The copies of a call")
     .stage("Client", "caller")
     .stage("Client", "message")
@@ -128,6 +137,9 @@ pub const LRPC_SAYS: &[Sentence] = &[
     ),
 ];
 
+/// Each `part` is a sealed box in the messages that match its pattern. Its other arguments are the
+/// key that seals it, its caption, and the key inside. `{{` and `}}` match the braces in a
+/// message's text: `{T7}K(p1)` is the ticket of `p7`, sealed with the key of `p1`.
 pub const KERBEROS: &[Picture] = &[Picture::boxes("Who can open what")
     .keys("_keys")
     .caption("_party")

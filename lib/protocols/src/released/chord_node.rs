@@ -1,4 +1,8 @@
-//! Chord with identifiers as keys, and values of any length.
+//! The released form of Chord, with identifiers as keys, and values of any length.
+//!
+//! It is an adapter around [`keyed::Chord`]. `mirror!` declares each released enum with its
+//! conversions to and from the one in `keyed`, and `step_as` applies them around each step. An
+//! `else` there says what becomes of variants that the released enum lacks.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -22,6 +26,7 @@ use crate::routing::chord::{
 };
 use crate::words::text;
 
+// An identifier is its own position on the ring, and the store has no limit.
 impl RingKey for Identifier {
     type Value = Bytes;
     const STORE_BYTES_MAX: usize = usize::MAX;
@@ -101,7 +106,8 @@ impl Chord {
         Chord(keyed::Chord::with(me, config))
     }
 
-    /// A founder in its state after the start, for tables without a network.
+    /// A founder of the ring in the state that it has after its start. It serves to look at routing
+    /// tables without running a network.
     pub fn founded(me: NodeId, config: Config) -> Self {
         Chord(keyed::Chord::founded(me, config))
     }
@@ -215,6 +221,7 @@ impl Describe for Chord {
     }
 }
 
+// The released enums have the kinds and the `Debug` texts of those in `keyed`.
 same_kinds!(Message = keyed::Message<Identifier>);
 same_words! {
     Answer = keyed::Answer;

@@ -10,12 +10,14 @@ use crate::commit::{Message, Operation, Vote};
 use crate::fields::{Fields, Visitor, visit};
 use crate::snapshot::transfers::{Account, Transfer};
 
+/// Implements [`Fields`] by a call of [`visit`], for each type in lines of the form
+/// `module: Type, Type;`.
 macro_rules! forward {
     ($($($module:ident)::+: $($name:ident $(<$($argument:ty),+>)?),+;)*) => {$(
         const _: () = {
             use crate::$($module)::+ as module;
             $(impl Fields for module::$name $(<$($argument),+>)? {
-                // Only a program that calls it compiles it.
+                // With `inline`, only a program that calls the method compiles it.
                 #[inline]
                 fn visit(&mut self, to: &mut dyn Visitor) {
                     visit(self, to);
@@ -65,7 +67,7 @@ forward! {
     time_sync::ntp: Offset, Timestamp, Mode, Packet;
 }
 
-// The parameters of these two need not have the traits of serde.
+// These two cannot use `visit`, because their type parameters need not implement serde's traits.
 impl<S: Fields, T: Fields> Fields for StampedMessage<S, T> {
     fn visit(&mut self, to: &mut dyn Visitor) {
         let StampedMessage { stamp, message } = self;

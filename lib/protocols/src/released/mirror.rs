@@ -1,8 +1,11 @@
 //! Declares a released enum beside the generic one that has replaced it. An alias would not do,
 //! because programs import variants from an enum, and match all of them.
 
-/// Declares the enum, and its conversions to and from the new one. `else` converts the variant
-/// that only the new one has, and `as` names the function that converts a field without `From`.
+/// Declares the enum, and its conversions to and from the new one. The input is
+/// `Old = New { variants }`, in which the fields of tuple variants have names too (`$place`).
+///
+/// Each field is converted with `into`, or with the function that follows `as`. After the variants,
+/// `, else pattern => value,` converts those that only the new enum has.
 macro_rules! mirror {
     (@convert $field:ident) => { $field.into() };
     (@convert $field:ident $with:ident) => { $with($field) };
@@ -19,6 +22,8 @@ macro_rules! mirror {
             $($variant $({ $($field: $type),+ })? $(($($placed),+))?,)+
         }
 
+        // The block gives each enum an alias `New` of its own. A `ty` fragment cannot begin the
+        // path of a variant.
         #[allow(clippy::useless_conversion, reason = "some fields are mirrored themselves")]
         const _: () = {
             type New = $new;
@@ -47,7 +52,7 @@ macro_rules! mirror {
     )+};
 }
 
-/// Gives a mirrored enum the text of the new one.
+/// Gives a released type the `Debug` text of the new one.
 macro_rules! same_words {
     ($($name:ident = $new:ty;)+) => {$(
         impl core::fmt::Debug for $name {

@@ -1,4 +1,7 @@
 //! The former names and forms of public items, which released programs may use.
+//!
+//! Each is a deprecated alias or adapter. The modules of the mechanisms re-export them under their
+//! released paths.
 
 #![allow(missing_docs, reason = "each item is documented under its new name")]
 #![allow(deprecated)]
@@ -36,6 +39,7 @@ pub type Ledger<R> = LogState<R>;
 pub type Round<W> = Phase<W>;
 #[deprecated(note = "renamed to IntegrityError")]
 pub type Shut = IntegrityError;
+// An alias names only the type. This constant is the value of the unit struct.
 #[allow(non_upper_case_globals)]
 #[doc(hidden)]
 #[deprecated(note = "renamed to IntegrityError")]

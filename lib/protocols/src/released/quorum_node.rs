@@ -1,4 +1,8 @@
-//! Quorum replication with numbers as keys, and values of any length.
+//! The released form of quorum replication, with numbers as keys, and values of any length.
+//!
+//! It is an adapter around [`keyed::Quorum`]. `mirror!` declares each released enum with its
+//! conversions to and from the one in `keyed`, and `step_as` applies them around each step. An
+//! `else` there says what becomes of variants that the released enum lacks.
 
 use alloc::format;
 use alloc::string::String;
@@ -28,6 +32,7 @@ const KEY: Key = Key(1);
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub u64);
 
+// A key is placed on the ring by its number, so it needs no bytes. Its siblings have no limit.
 impl RingKey for Key {
     type Value = Bytes;
     const SIBLINGS_BYTES_MAX: usize = usize::MAX;
@@ -198,6 +203,7 @@ pub mod invariants {
     }
 }
 
+// The released enums have the kinds and the `Debug` texts of those in `keyed`.
 same_kinds!(Message = keyed::Message<Key>);
 same_words! {
     Command = keyed::Command<Key, Bytes>;

@@ -1,4 +1,9 @@
-//! Primary-backup and chain replication with letters as keys and numbers as values.
+//! The released form of primary-backup and chain replication, with letters as keys and numbers as
+//! values.
+//!
+//! It is an adapter around the machine in [`keyed`]. `mirror!` declares each released enum with its
+//! conversions to and from the one there, and `step_as` applies them around each step. `as each`
+//! converts a list item by item.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -62,7 +67,8 @@ pub enum Reply {
     Value(u64),
     /// The update is at this position.
     Written(Lsn),
-    /// The node does not serve such a request, which had no effect. Another one may.
+    /// The node does not serve such a request, which had no effect. It names a node that may, if it
+    /// knows one.
     NotHere(Option<NodeId>),
 }
 
@@ -95,8 +101,9 @@ impl History {
     }
 }
 
-/// A node: the view service, or a server. It replies as [`Setup::replies_anywhere`] describes, so a
-/// real process needs [`keyed::Node`].
+/// A node: the view service, or a server. A server may answer a request that another one took
+/// ([`Setup::replies_anywhere`]). The runtime cannot deliver such a reply, so a real process needs
+/// [`keyed::Node`].
 #[allow(clippy::large_enum_variant, reason = "all nodes but one are servers")]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Node {
@@ -227,6 +234,7 @@ pub fn update_propagation<'a>(
     propagation(nodes.filter_map(|(id, node)| Some((id, node.server()?.keyed()))))
 }
 
+// The released enums have the kinds and the `Debug` texts of those in `keyed`.
 same_kinds!(Message = keyed::Message<Key, u64>);
 same_words! {
     Command = keyed::Command<Key, u64>;

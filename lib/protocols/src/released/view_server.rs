@@ -1,4 +1,8 @@
-//! The server and the log of primary-backup and chain replication, with letters as keys.
+//! The released forms of the server and the log of primary-backup and chain replication, with
+//! letters as keys.
+//!
+//! Each wraps its counterpart in [`keyed`]. Released methods return references to the released
+//! `Update` and `Log`, so each wrapper also keeps a copy of its data in those types.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -61,6 +65,7 @@ impl From<Update> for KeyedUpdate {
 
 same_words! { Update = KeyedUpdate; }
 
+/// Converts each item of a list, for `mirror!`.
 pub(super) fn each<A, B: From<A>>(items: Vec<A>) -> Vec<B> {
     items.into_iter().map(B::from).collect()
 }
@@ -133,6 +138,7 @@ impl Log {
     pub fn replace_after(&mut self, after: Lsn, updates: &[Update]) -> bool {
         let fits = self.keyed.replace_after(after, &each(updates.to_vec()));
         if fits {
+            // The copy follows: the updates after `after` are dropped, and the new ones added.
             self.updates.split_off(&after.next());
             self.updates.extend(updates.iter().map(|update| (update.lsn, update.clone())));
         }
@@ -143,6 +149,7 @@ impl Log {
     /// committed ones, `retained_max` stay in the log, and all after `needed`.
     pub fn commit(&mut self, lsn: Lsn, needed: Lsn, retained_max: u64) -> Vec<Update> {
         let committed = self.keyed.commit(lsn, needed, retained_max);
+        // The keyed log has dropped its oldest updates, so the copy drops as many.
         while self.updates.len() > self.keyed.len() {
             self.updates.pop_first();
         }
@@ -193,6 +200,7 @@ impl Server {
         &self.keyed
     }
 
+    /// Changes the wrapped server, and renews the copy of its log if that has changed too.
     pub(super) fn change(&mut self, change: impl FnOnce(&mut KeyedServer)) {
         change(&mut self.keyed);
         if self.log.keyed != *self.keyed.log() {
@@ -201,7 +209,8 @@ impl Server {
     }
 }
 
-/// The copies must not change the fingerprints or texts of saved runs.
+/// Implements `Hash` and `Debug` by the wrapped value alone. The copies in the released types must
+/// not change the fingerprints or texts of saved runs.
 macro_rules! as_keyed {
     ($($name:ident),+) => {$(
         impl Hash for $name {
