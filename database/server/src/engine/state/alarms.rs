@@ -16,7 +16,8 @@ use crate::member_api::RequestError;
 pub struct Refusal {
     /// The usage for which the request was refused.
     pub usage: Usage,
-    /// Its client is answered when this is dropped.
+    /// Nothing is sent on this. The client gets its refusal when the sender is dropped, which the
+    /// maintenance delays until the alarm is raised.
     pub hold: oneshot::Sender<()>,
 }
 
@@ -25,7 +26,7 @@ pub struct Alarms {
     is_any_raised: AtomicBool,
     /// See [`Facts::refuses_reads`].
     refuses_reads: AtomicBool,
-    /// The facts that were published last.
+    /// The replica's state that the maintenance decides by, with the alarms, as last published.
     pub facts: watch::Sender<Arc<Facts>>,
     /// How often to compare replicas; `None` for the default.
     pub compare_every: watch::Sender<Option<Duration>>,
@@ -64,6 +65,7 @@ impl Alarms {
 
     pub fn take_refusals(&self) -> Vec<Refusal> {
         let mut taken = Vec::new();
+        // The closure reports no change, or the maintenance would wake itself.
         self.refusals.send_if_modified(|refusals| {
             taken = std::mem::take(refusals);
             false

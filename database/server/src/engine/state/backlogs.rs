@@ -1,4 +1,8 @@
 //! Counts the events that watch streams have not sent yet.
+//!
+//! The replica gives a stream no more events once `STREAM_BYTES_MAX` of them wait, until it hears
+//! that the connection has taken them. A connection usually reports that only after many outputs.
+//! These counts show when a few large outputs need a report at once.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -21,8 +25,8 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Counts events as taken. Returns whether they were the last of so many bytes that the replica
-    /// may be waiting to hear of it.
+    /// Counts events as taken. Returns whether the replica must hear of it at once: no event is
+    /// left, and those taken were so large that the replica may be holding further ones back.
     pub fn take(&self, events: usize) -> bool {
         // An output's bytes are added after its events. So if no event is left below, these bytes
         // are all of outputs that were taken.

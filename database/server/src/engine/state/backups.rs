@@ -15,7 +15,7 @@ pub fn unix_millis() -> u64 {
 
 pub struct Backups {
     ages: Mutex<BackupAges>,
-    /// The frames that are being read.
+    /// A permit for each frame that is being read for a backup's writer.
     frames: Arc<Semaphore>,
 }
 
@@ -29,11 +29,13 @@ impl Default for Backups {
 }
 
 impl Backups {
+    /// A permit to read a frame; `None` if too many are being read.
     pub fn take_permit(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.frames).try_acquire_owned().ok()
     }
 
-    /// Requests wait for this lock, so nothing is read from the store while it is held.
+    /// The record of how old each backup is. Requests wait for this lock, so do not read from the
+    /// store while it is held.
     pub fn ages(&self) -> MutexGuard<'_, BackupAges> {
         self.ages.lock().unwrap_or_else(PoisonError::into_inner)
     }

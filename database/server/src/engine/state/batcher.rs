@@ -30,14 +30,16 @@ impl<T> Batcher<T> {
         self.lock().holders += 1;
     }
 
-    /// Returns all that was added, by whichever thread. Others may still hold.
+    /// Ends one hold, and returns all inputs that any thread has added, even if others still hold.
+    /// The caller must give them to the core.
     pub fn release(&self) -> Vec<T> {
         let mut state = self.lock();
         state.holders = state.holders.saturating_sub(1);
         std::mem::take(&mut state.inputs)
     }
 
-    /// Keeps the input if any thread holds, else returns it.
+    /// Keeps the input if any thread holds. Otherwise it returns the input, and the caller must
+    /// give it to the core.
     pub fn add(&self, input: T) -> Option<T> {
         let mut state = self.lock();
         if state.holders == 0 {

@@ -30,7 +30,7 @@ pub enum Waiter {
 pub struct Clients {
     /// The clients by request. It is `None` once the member has stopped.
     waiting: Mutex<Option<HashMap<u64, Waiter>>>,
-    /// How many of them are [`Waiter::Once`].
+    /// How many of the clients are [`Waiter::Once`]. It is the member's measure of its load.
     once: AtomicUsize,
     stopped: watch::Sender<bool>,
 }

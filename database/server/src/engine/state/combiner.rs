@@ -78,14 +78,16 @@ pub struct Combiner<T> {
     wake: Condvar,
     /// Locked by the combiner. `None` before [`Combiner::run`] and after its end.
     active: Mutex<Option<Active<T>>>,
-    /// Has work while there are items or a combiner. Changed under the lock of `queue`.
+    /// The watchdog's view of this queue, which has work while there are items or a combiner. That
+    /// flag changes only under the lock of `queue`.
     progress: Progress,
 }
 
 struct Queue<T> {
     items: VecDeque<T>,
     closed: bool,
-    /// There is a worker, and no combiner.
+    /// The worker is free: it is installed, and no thread is the combiner. A thread becomes the
+    /// combiner by clearing this.
     idle: bool,
     /// The worker's deadline. It is valid while `idle`.
     deadline: Option<Instant>,
@@ -99,7 +101,7 @@ struct Queue<T> {
 enum ThreadState {
     /// The thread is awake, or about to wake.
     Awake,
-    /// The thread sleeps, at most until this time.
+    /// The thread sleeps, at most until this time; with `None`, until it is woken.
     Asleep(Option<Instant>),
 }
 
@@ -142,7 +144,8 @@ impl<T> Combiner<T> {
     }
 
     /// Adds items without waking a thread. Returns whether the caller must schedule a call of
-    /// [`Combiner::run_or_enqueue`] or [`Combiner::enqueue`]; `false` if this thread has done so.
+    /// [`Combiner::run_or_enqueue`] or [`Combiner::enqueue`]. It need not if its thread still has
+    /// such a call to come, or if the queue is closed.
     pub fn defer(&self, items: impl IntoIterator<Item = T>) -> bool {
         let mut queue = self.queue();
         if queue.closed {
@@ -150,15 +153,19 @@ impl<T> Combiner<T> {
         }
         queue.items.extend(items);
         self.progress.set_work(true);
-        // A thread does not rely on another one, which may be busy for long.
+        // Each thread schedules its own call, because another thread may be busy for long.
         let caller = thread::current().id();
         queue.deferred_by.replace(caller) != Some(caller)
     }
 
     /// Processes the items, after deferred ones, on this thread if there is no combiner and the
     /// queue has no others; else enqueues them.
+    ///
+    /// Returns `false` if the queue is closed, and the items were dropped.
     pub fn run_or_enqueue(&self, items: impl IntoIterator<Item = T>) -> bool {
         let mut queue = self.queue();
+        // Deferred items wait for exactly this call. Any other items are already the job of the
+        // combiner or of the thread in `run`.
         let is_free = queue.deferred_by.take().is_some() || queue.items.is_empty();
         if queue.closed || !queue.idle || !is_free {
             return self.enqueue_locked(queue, items);
@@ -180,6 +187,7 @@ impl<T> Combiner<T> {
             worker.process(batch);
             self.progress.step();
             batch.clear();
+            // After the last round, new items stay in the queue for the thread in `run`.
             if round < ROUNDS_MAX {
                 std::mem::swap(batch, &mut self.queue().items);
             }
@@ -197,6 +205,7 @@ impl<T> Combiner<T> {
         let deadline = worker.deadline();
         *self.active() = Some(Active { worker: Box::new(worker), batch: VecDeque::new() });
         let _dropped_here = DropWorker(self);
+        // The worker counts as busy until it is installed. This frees it for the first time.
         self.stop_combining(deadline);
         while let Some(mut items) = self.wait_for_work() {
             let _guard = CloseOnPanic(self);
@@ -215,6 +224,7 @@ impl<T> Combiner<T> {
             }
             self.stop_combining(worker.deadline());
         }
+        // If a combiner has panicked, the lock is poisoned.
         self.active.lock().ok()?.take().map(|active| active.worker)
     }
 
@@ -250,6 +260,8 @@ impl<T> Combiner<T> {
         true
     }
 
+    /// Frees the worker, whose next timer is at `deadline`. Wakes the thread in [`Combiner::run`]
+    /// if that has work, has to end, or would sleep past the deadline.
     fn stop_combining(&self, deadline: Option<Instant>) {
         let mut queue = self.queue();
         queue.idle = true;
@@ -291,8 +303,8 @@ impl<T> Combiner<T> {
                 return None;
             }
 
-            // The deadline is not valid while there is a combiner, which wakes this thread for its
-            // own.
+            // The deadline is not valid while there is a combiner. That one wakes this thread when
+            // it stops, if the worker has a deadline then.
             let until = if queue.idle { queue.deadline } else { None };
             let left = if queue.idle { left } else { None };
             queue.thread = ThreadState::Asleep(until);

@@ -1,4 +1,8 @@
 //! The damage of the store as the replica reports it, for probes, the status, readers and the log.
+//!
+//! Damage that clients may notice is a *complaint*. The watchdog treats it like a stall, so that
+//! the member is not ready. Lost history that no member can repair is only a *remark* in the
+//! status. Damage that is repaired at once is neither.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,11 +20,12 @@ use crate::metrics::{Metrics, signed};
 
 /// A repair that takes longer than this is a complaint.
 const COMPLAINT_AFTER: Duration = Duration::from_secs(1);
-/// So is damage that the replica has not reported for this long. On a failing disk, the entry that
-/// has met it may take many seconds.
+/// Damage that the engine has found is a complaint if the replica has not reported it for this
+/// long. On a failing disk, the entry that has met it may keep the replica busy for many seconds.
 const UNREPORTED_MAX: Duration = Duration::from_secs(2);
-/// So are this many reads that have waited for a repair in vain, each within the time below of the
-/// one before. Repairs that each end in time may still be too slow for a list.
+/// This many reads that have waited for a repair in vain are a complaint, if each comes within
+/// [`FAILED_READS_WITHIN`] of the one before. Repairs that each end in time may still be too slow
+/// for a read of many keys.
 const FAILED_READS_MIN: u32 = 2;
 const FAILED_READS_WITHIN: Duration = Duration::from_secs(10);
 
@@ -36,8 +41,8 @@ struct Known {
     since: Option<Instant>,
     unreported: Option<Unreported>,
     failed_reads: Option<FailedReads>,
-    /// The files beside the store's content that the scrubber has found damaged. Each has the error
-    /// of the system once a later read has failed too.
+    /// The files other than the store's tables and values that the scrubber has found damaged. The
+    /// value is the system's error if a later read has failed too. Only then does the file count.
     files: BTreeMap<PathBuf, Option<String>>,
 }
 
@@ -102,7 +107,8 @@ impl PublishedDamage {
         }
     }
 
-    /// Notes the damage that waits in the engine for the replica, if there is any.
+    /// Notes the damage that the engine has found, and the replica has yet to take over. `None`
+    /// clears the note.
     fn note_finding(&self, finding: Option<String>, now: Instant) {
         let mut known = self.lock();
         let since = known.unreported.take().map_or(now, |earlier| earlier.since);
@@ -120,7 +126,8 @@ impl PublishedDamage {
         known.failed_reads = Some(FailedReads { count, last_at: now, last_error: error.to_string() });
     }
 
-    /// Notes a damaged file beside the store's content, for [`PublishedDamage::read_files_again`].
+    /// Notes a damaged file outside the store's tables and values, for
+    /// [`PublishedDamage::read_files_again`].
     pub fn note_file(&self, path: &Path) {
         self.lock().files.entry(path.to_owned()).or_default();
     }
@@ -154,6 +161,7 @@ impl PublishedDamage {
 }
 
 impl Known {
+    /// The number of damaged things, for the metric. All bad blocks together count as one.
     fn items(&self) -> u64 {
         let Damage { newest, history, has_bad_blocks, .. } = self.report.damage;
         newest + history + u64::from(has_bad_blocks) + self.files.values().flatten().count() as u64
@@ -206,6 +214,7 @@ fn is_damaged(report: &DamageReport) -> bool {
 /// Whether nothing but history is lost, and no other member has it. The member serves its clients
 /// then, and a restart after a failed probe would not help.
 fn is_only_past(report: &DamageReport) -> bool {
+    // Bad blocks may turn out to hold newest versions. They are disregarded only in the last copy.
     let is_settled = report.is_unrepaired && (report.is_last_copy || !report.damage.has_bad_blocks);
     is_settled && report.damage.newest == 0 && report.stalled_at.is_none()
 }
@@ -227,6 +236,7 @@ fn describe(report: &DamageReport) -> Option<String> {
     let has_obstacle = damage.lacks_room || damage.lacks_original || report.is_being_replaced;
     let is_past = damage.newest == 0 && report.stalled_at.is_none();
     let advises_compaction = report.is_unrepaired && is_past && !has_obstacle;
+    // The advice to compact gets a caveat, because a compaction leaves retained history in place.
     let held = if advises_compaction && damage.is_history_held && !only_awaits_hold(report) {
         ". History that is kept for a standby, a backup or a copy of a shard may stay damaged after that, \
          until it is no longer kept"
@@ -245,6 +255,7 @@ fn only_awaits_hold(report: &DamageReport) -> bool {
 /// What the member does about its damage, or what the operator can do. The first fitting arm wins.
 fn next_step(report: &DamageReport) -> &'static str {
     let damage = &report.damage;
+    // The pair says whether all members were asked in vain, and whether this one has the only copy.
     match (report.is_unrepaired, report.is_last_copy) {
         _ if damage.lacks_room => "The repair needs room for a copy of its table: free some disk space",
         _ if report.is_being_replaced => "The store is being replaced by that of a sound member",

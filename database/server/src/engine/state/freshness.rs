@@ -1,12 +1,15 @@
-//! Whether the state that this member has applied is known to be the cluster's present one.
+//! Whether the state that this member has applied is known to be the cluster's present one. The
+//! member is then called *current*.
 //!
-//! It is known from a successful linearizable read until the member loses its leader, or finds that
-//! its process was paused. Otherwise the entries that it applies may be of any age, and the users
-//! that it knows may have changed. So:
+//! It is current from a successful linearizable read until it loses its leader, or finds that its
+//! process was paused. Otherwise the entries that it applies may be of any age, and the users that
+//! it knows may have changed. So:
 //!
 //! - After a crash, clients wait if the log has changes that the member may have shown already.
-//! - A login counts as made when the member was last current; before the first time, as too old.
-//! - Watch streams end when the users turn out to have changed. Their clients are checked again.
+//! - A login that the member applies counts as made when the member was last current. Before the
+//!   first such time, it counts as expired.
+//! - Watch streams end if the users change while the member is not current. Their clients are
+//!   checked again when they reconnect.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
-/// How often the member notes that it is current. A token may die this much early.
+/// How often the member notes that it is current. A token may expire this much too early.
 pub const TICK: Duration = Duration::from_millis(250);
 
 /// The message for an operator while [`Freshness::may_be_behind`].
@@ -60,11 +63,13 @@ impl Freshness {
         }
     }
 
+    /// Begins a new epoch, so that the member is not current until its next linearizable read.
     pub fn lose_leader(&self) {
         self.epoch.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Call this every [`TICK`]. After a longer gap than `pause_max` the member is out of date.
+    /// Call this every [`TICK`]. A longer gap than `pause_max` means that the process was paused,
+    /// which has the effect of a lost leader.
     pub fn tick(&self, now: Instant, pause_max: Duration) {
         let mut current_at = self.current_at();
         if !self.is_current() {
@@ -87,7 +92,7 @@ impl Freshness {
 
     /// Resolves once [`Freshness::was_confirmed`].
     pub async fn first_confirmation(&self) {
-        // It is made before the check, so that no confirmation falls in between.
+        // The future is created before the check, so that it cannot miss a confirmation in between.
         let confirmation = self.confirmations.notified();
         if !self.was_confirmed() {
             confirmation.await;

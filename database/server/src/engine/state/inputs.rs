@@ -25,13 +25,13 @@ pub enum CoreInput {
     },
     /// The log is durable up to this ticket.
     Durable(Ticket),
-    /// The replicas have finished a job.
+    /// The replica has finished a job.
     Done(Done),
-    /// A job for the replicas, which causes no step.
+    /// A job that the core only passes on to the replica, without a step of the node.
     Work(Job),
-    /// A question about the log, which causes no step.
+    /// Asks the core to publish a `LogView` for the service Inspect. It causes no step.
     Inspect,
-    /// A question for the member that should lead next, which causes no step.
+    /// Asks which member should lead after this one. It causes no step.
     Successor(oneshot::Sender<Option<NodeId>>),
     /// See [`Node::set_unfit`](synod_database::node::Node::set_unfit).
     Unfit(bool),

@@ -10,22 +10,26 @@ use synod_database::raft::{EntryId, Index, Term};
 
 /// A shorter lag is that of ordinary load.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
-/// The most observations that are kept. With more, the lag is too long for a while after it
-/// shrinks.
+/// The most observations that are kept. Further ones are merged into the newest, which overstates
+/// the lag for a while after it has shrunk.
 const OBSERVATIONS_MAX: usize = 1_024;
 
 /// The leader's entries that this member lacks, with the time when it first saw each.
 #[derive(Default)]
 pub struct Lag {
-    /// The sum of all intervals between observations. A process that was suspended has no lag.
+    /// The clock of this type: the sum of all intervals between observations. The caller bounds
+    /// each interval, so a process that was suspended has no lag.
     now: Duration,
     /// The term of the leader's last entry, as of the last observation.
     term: Term,
+    /// The ends of the leader's log that this member has not reached, the oldest first. Each has
+    /// the value of `now` at which it was first seen.
     lacking: VecDeque<(Index, Duration)>,
 }
 
 impl Lag {
-    /// Compares the ends of the two logs, `elapsed` after the last time.
+    /// Compares the end of this member's log with that of the leader's, `elapsed` after the last
+    /// call. `of_leader` is `None` if that is not known, and then there is no lag.
     pub fn observe(&mut self, elapsed: Duration, own: Index, of_leader: Option<EntryId>) {
         self.now += elapsed;
         let Some(last) = of_leader else {

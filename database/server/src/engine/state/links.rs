@@ -8,9 +8,10 @@ use synod_transport::{LinkState, Transport};
 
 use crate::proto::summary;
 
-/// The measurements of the detector.
+/// The measurements of the failure detector.
 #[derive(Clone, Debug, Default)]
 pub struct Measurements {
+    /// When they were taken, on the core's clock.
     pub taken: Mono,
     pub links: BTreeMap<NodeId, Link>,
 }
@@ -24,6 +25,7 @@ impl Measurements {
     fn describe_link(&self, peer: u64, state: LinkState) -> summary::Link {
         let mut link = summary::Link::default();
         link.peer = peer;
+        // The member through which a detour passes; 0 for a direct link.
         link.via = state.via.unwrap_or(0);
 
         // Members of earlier releases answer only the pings of the transport.

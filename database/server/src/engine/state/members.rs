@@ -23,6 +23,8 @@ pub struct Members {
     pub founders: Vec<u64>,
     /// The most learners after an addition through this member.
     pub learners_max: u32,
+    /// The members to keep links to. Beside the applied list, it draws on the log and on the
+    /// rosters of peers, which may be newer.
     peers: Mutex<Peers>,
     pub state: watch::Sender<Arc<MembersState>>,
     /// A peer has reported that this member was removed.
@@ -30,7 +32,8 @@ pub struct Members {
     /// The cluster does not know yet that this member has this data directory. Until then the store
     /// may lack data that was written long before, and clients have to wait.
     is_new: AtomicBool,
-    /// The applied list has this member as a learner. For consensus an observer is one, too.
+    /// Whether the applied list has this member as a learner. An observer does not count here,
+    /// although Raft treats it as one.
     is_learner: AtomicBool,
     /// [`Replica::members_changed`] at the last publication.
     published: AtomicU64,
@@ -41,6 +44,7 @@ pub struct Members {
 pub struct MembersState {
     /// `None` if the members never changed.
     pub list: Option<MemberList>,
+    /// What each member has published of itself: its name, client URLs and data directory.
     pub attributes: BTreeMap<NodeId, Attributes>,
     /// The applied configuration of consensus, which follows the list.
     pub configuration: raft::Configuration,
@@ -49,6 +53,7 @@ pub struct MembersState {
 impl Members {
     /// The members at a start, as the data directory and its log `saved` know them.
     pub fn new(config: &MemberConfig, known: Membership, saved: &[Write], learners_max: u32) -> Members {
+        // Until the members have changed for the first time, the configuration names them.
         let members = if known.index == 0 { Membership::of(config).members } else { known.members };
         let members = members.into_iter().map(|member| (NodeId(member.id), member.peer_urls)).collect();
         let roster = Roster::new(raft::Index(known.index), members);
@@ -88,10 +93,11 @@ impl Members {
         act(&mut self.peers.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes over a peer's roster, if it is newer than all that this member knows. Returns whether
-    /// it was.
+    /// Takes over a peer's roster, its list of members with their URLs, if that is newer than all
+    /// that this member knows. Returns whether it was.
     pub fn learn(&self, roster: Roster) -> bool {
         let is_newer = self.with_peers(|peers| peers.learn(roster));
+        // The state is unchanged. This only wakes the task that passes the peers to the transport.
         self.state.send_if_modified(|_| is_newer)
     }
 
@@ -100,7 +106,8 @@ impl Members {
         let addresses = |(id, urls): (NodeId, Vec<String>)| {
             let configured = config.members.iter().find(|member| member.id == id.0 && member.urls == urls);
             let plain: Vec<String> = urls.iter().filter(|url| peer_url::is_plain(url)).cloned().collect();
-            // A peer that is changing to TLS has URLs which need a certificate, and others.
+            // A peer that is changing to TLS has both kinds of URLs. A member without a certificate
+            // can only use the plain ones.
             let is_changing_to_tls = !plain.is_empty() && plain.len() < urls.len();
             let addresses = match configured {
                 _ if config.peer_tls.is_none() && is_changing_to_tls => peer_url::addresses(&plain),
@@ -116,7 +123,8 @@ impl Members {
     pub fn plain_peers(&self) -> BTreeSet<Address> {
         let members = self.with_peers(|peers| peers.members());
         let mut plain = BTreeSet::new();
-        // A member's first URLs are its newest, and may have an address with the other scheme.
+        // An address may be listed with both schemes. A member's first URLs are its newest, so they
+        // are visited last, and win.
         for url in members.values().flat_map(|urls| urls.iter().rev()) {
             let Some(address) = peer_url::address(url) else { continue };
             if peer_url::is_plain(url) {

@@ -1,4 +1,7 @@
 //! The state that the threads and tasks of a member share.
+//!
+//! [`Shared`] has the queues of the core, disk and apply threads. Most of its other fields are
+//! copies that a thread *publishes*, so that requests can read them without asking that thread.
 
 pub mod alarms;
 pub mod backlogs;
@@ -86,6 +89,7 @@ pub struct Shared {
     /// Applying may take long: the engine is behind with its writes, or a recent batch was slow.
     engine_lags: AtomicBool,
     pub clients: Clients,
+    /// The member's metrics, which also hold its health.
     pub metrics: Arc<Metrics>,
     pub etcd_version: EtcdVersion,
     pub store: PublishedStore,
@@ -100,21 +104,26 @@ pub struct Shared {
     pub moving: Moving,
     pub backups: Backups,
     writers: Writers,
+    /// The file with what the member knows of its own lives and its peers'. It holds the guard.
     pub lives: LivesFile,
+    /// The files with the outcomes of the entries that a start would apply again.
     pub outcomes: OutcomesFile,
     pub recovery: Recovery,
     pub freshness: Freshness,
     pub watch_backlogs: Backlogs,
     pub hashes: AnsweredHashes,
+    /// The records of who calls this member.
     pub accounts: Arc<Accounts>,
     pub inspection: Inspection,
     pub recorder: Arc<Recorder>,
-    /// Until when renewals of leases are checked against this member's own keys only.
+    /// Until this time, the permission to renew a lease is checked only against the keys that this
+    /// member holds, because a check of all keys has taken too long.
     pub own_lease_keys_until: Mutex<Option<Instant>>,
     raft_status: RwLock<RaftStatus>,
     measurements: Mutex<Measurements>,
     /// The leader, for tasks that wait for changes.
     pub leader: watch::Sender<Option<u64>>,
+    /// The number of ids that [`Shared::next_own_id`] has given out.
     own_ids: AtomicU64,
     failure: watch::Sender<Option<String>>,
 }
@@ -148,15 +157,15 @@ pub struct RaftStatus {
     pub last: raft::EntryId,
     /// The last entry that was applied at the start.
     pub committed_at_start: raft::Index,
-    /// The barrier of this start's recovery, once it has ended.
+    /// The index of the barrier with which this life has recovered; `None` until it has.
     pub recovered_at: Option<raft::Index>,
     /// Whether the peers have supplied all that a damaged log had lost.
     pub has_restored_log: bool,
     /// The number of the log's last durable record.
     pub durable_records: u64,
-    /// The note of the log as of that record.
+    /// How far the log had reached at that record, for the guard's check at the next start.
     pub log_note: Option<synod_database::guard::LogNote>,
-    /// The number of its last record, once it is closed.
+    /// The number of the log's last record. It is set when the log is closed.
     pub records_at_close: u64,
     /// The entries in the log, and their size.
     pub kept_entries: u64,
@@ -241,6 +250,8 @@ impl Shared {
         if self.is_lightly_loaded() {
             self.submit(inputs);
         } else if self.core.defer(inputs) {
+            // The task runs after the others that are ready. Without a runtime, `deferred` is
+            // dropped here, which submits the inputs at once.
             let deferred = SubmitDeferred(Arc::clone(self));
             if let Ok(runtime) = Handle::try_current() {
                 runtime.spawn(async move {
@@ -284,12 +295,13 @@ impl Shared {
         !self.engine_lags.load(Ordering::Relaxed)
     }
 
-    /// The view of [`Shared::held_view`], for the state that all members have.
+    /// The view of [`Shared::held_view`], without the set of held keys. That is enough for reading
+    /// the state that all members have.
     pub fn view(&self) -> Result<Arc<StoreView>, StoreError> {
         Ok(self.held_view()?.view)
     }
 
-    /// The records of the backups, each with its age.
+    /// The records of the continuous backups, each with its age.
     pub fn review_backups(&self) -> Result<Vec<(Record, Duration)>, StoreError> {
         let view = self.view()?;
         let records = Record::all(&*view)?;
@@ -322,8 +334,8 @@ impl Shared {
         update(&mut self.raft_status.write().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// An id for a watch stream, or for a job that no command causes. These count down from the top
-    /// and those of commands up from 1, so they never meet.
+    /// An id for a watch stream, or for a job that no command causes. These count down from the
+    /// top, and those of commands count up from a random start of at most 2^61, so they never meet.
     pub fn next_own_id(&self) -> RequestId {
         RequestId(u64::MAX - self.own_ids.fetch_add(1, Ordering::Relaxed))
     }

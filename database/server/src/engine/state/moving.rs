@@ -18,17 +18,19 @@ use crate::engine::source::{Etcd, FollowOptions, SavedFile};
 pub struct Moving {
     is_active: AtomicBool,
     is_fenced: AtomicBool,
-    /// Its revisions are only kept up to date during a move.
+    /// The move's state with the store's revisions. These are only kept up to date during a move.
     pub progress: watch::Sender<Progress>,
-    /// The state within `progress`, for those who need not wake with each revision.
+    /// The state within `progress`, for tasks that need not wake with each revision.
     pub state: watch::Sender<Arc<MoveState>>,
+    /// The client of the source, whether that is etcd or a primary.
     pub source: Etcd,
     pub saved_copy: SavedFile,
+    /// The origin of the move's `Mono` times.
     pub began: Instant,
     /// See [`Host::current_at`](synod_database::moving::Host::current_at).
     pub current_at: watch::Sender<Option<Mono>>,
-    /// The revisions that one cluster was last behind the other, or why that is not known.
-    /// It is `None` until the source has been asked.
+    /// By how many revisions the following cluster was last behind the leading one, or why that is
+    /// not known. It is `None` until the source has been asked.
     pub lag: watch::Sender<Option<Result<i64, String>>>,
 }
 
@@ -61,7 +63,7 @@ impl Moving {
         self.state.borrow().phase
     }
 
-    /// Whether this member's keys are not those that its clients expect.
+    /// Whether a move is active, and this member has no usable copy of the source's keys.
     pub fn lacks_copy(&self) -> bool {
         self.is_active() && matches!(self.phase(), Phase::Idle | Phase::Copying | Phase::Stale)
     }
@@ -71,7 +73,8 @@ impl Moving {
     }
 
     /// The first thing that keeps this cluster from following its source. A cluster that leads
-    /// serves its clients whatever becomes of the way back, so only a rival counts then.
+    /// serves its clients even if the source does not repeat its changes. So its only problem is a
+    /// rival: a second cluster that may take changes after a forced switch.
     pub fn problem(&self) -> Option<String> {
         if !self.is_active() {
             return None;
@@ -81,13 +84,14 @@ impl Moving {
             return state.rival().map(str::to_owned);
         }
         let unreachable = self.lag.borrow().clone().and_then(Result::err);
-        // The notes of a copy tell its progress.
+        // While a copy is made, the leader's notes report its progress, and are no problems.
         let has_progress = matches!(state.phase, Phase::Idle | Phase::Copying) && !state.has_fallen_behind();
         let note = if has_progress { None } else { state.notes.values().next().cloned() };
         state.parting().map(str::to_owned).or(unreachable).or(note)
     }
 
-    /// Publishes the replica's state. Returns whether its watches must end.
+    /// Publishes the replica's state. Returns whether the member's watches must end, because the
+    /// keys in its store must not be shown any more.
     pub fn publish<K: Kv>(&self, replica: &Replica<K>) -> bool {
         let state = replica.move_state();
         let is_new = !Arc::ptr_eq(&self.state.borrow(), state);
@@ -102,6 +106,7 @@ impl Moving {
         let revision = replica.revision();
         let compacted = replica.compacted();
         self.progress.send_replace(Progress { state: Arc::clone(state), revision, compacted });
+        // Before the move has begun, the flag keeps the value that the options gave it.
         if state.phase != Phase::Idle {
             self.is_active.store(state.phase.is_under_way(), Ordering::Release);
         }

@@ -1,4 +1,8 @@
 //! The questions that members ask each other to hash all keys of a divided keyspace.
+//!
+//! The hash comes from the sum of the hashes of all versions, so a member asks a replica of each
+//! shard that it lacks for that shard's sum. `handle/sums.rs` asks and answers. This file has the
+//! frames, which bypass the node, and delivers those that arrive.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +13,8 @@ use synod_database::shard_map::SpanSet;
 use synod_storage::mvcc::Revision;
 use tokio::sync::mpsc;
 
-/// The first bytes of the frames. Those of the database begin with their version.
+/// The first bytes of the two kinds of frames. The node's messages begin with their version, which
+/// is a small number.
 pub const QUESTION_FRAME: u8 = 0xfe;
 pub const ANSWER_FRAME: u8 = 0xfd;
 /// The most questions that a member works on, and that wait for it. It refuses further ones.
@@ -47,13 +52,17 @@ impl Question {
     }
 }
 
-/// `None` while the member works; then the sum, unless the member lacks the keys or revisions.
+/// `None` says that the member still works on the question. `Some(None)` is a refusal, such as from
+/// a member that lacks the keys or the revisions. Otherwise it is the sum.
 pub type Answer = Option<Option<u64>>;
 
 /// The questions of this member and of the others.
 pub struct Questions {
+    /// Where the answers to this member's questions go, by the id of the question.
     open: Mutex<BTreeMap<u64, mpsc::Sender<Answer>>>,
+    /// Takes the questions of other members, each with the id of its sender.
     arrived: mpsc::Sender<(u64, Question)>,
+    /// The other end of `arrived`, until the task that answers has taken it.
     waiting: Mutex<Option<mpsc::Receiver<(u64, Question)>>>,
 }
 
@@ -70,7 +79,7 @@ impl Questions {
         match frame.first() {
             Some(&QUESTION_FRAME) => {
                 if let Some(question) = Question::from_bytes(frame.slice(1..)) {
-                    // Its sender goes to the next replica if there is no answer.
+                    // A full queue drops the question. Its sender then asks the next replica.
                     let _ = self.arrived.try_send((peer, question));
                 }
             }

@@ -26,12 +26,12 @@ pub const RECOVERING: &str = "recovering: this member has lost data. It has no v
 #[derive(Default)]
 pub struct Recovery {
     is_recovering: AtomicBool,
-    /// Locked while the next start is being prepared.
+    /// Whether the directory is ready for a restart. It is locked while that is being prepared.
     must_restart: Mutex<bool>,
     standings: Mutex<BTreeMap<NodeId, Heard>>,
 }
 
-/// A peer's last report of its standing.
+/// A peer's last report of its standing, which says among other things whether it has all its data.
 #[derive(Clone)]
 pub struct Heard {
     /// `None` from a version that has no standings.
@@ -49,12 +49,14 @@ impl Recovery {
         self.is_recovering.store(is_recovering, Ordering::Release);
     }
 
-    /// Whether the member has failed only because of a loss. It waits until its directory is ready.
+    /// Whether the member has failed only so that it can start again and recover. The call blocks
+    /// while the directory is being prepared for that.
     pub fn must_restart(&self) -> bool {
         *self.must_restart.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a peer's standing. A version without one is sound, or it would have ended.
+    /// Records a peer's standing. A peer of a version without standings is sound, because such a
+    /// version ends when it has lost data.
     pub fn hear(&self, peer: NodeId, standing: Option<Standing>) {
         self.standings().insert(peer, Heard { standing, at: Instant::now() });
     }
@@ -113,6 +115,8 @@ pub fn end_for_restart(shared: &Shared, reason: &str, prepare: impl FnOnce() -> 
     fail_and_prepare(shared, reason, prepare);
 }
 
+/// The lock is taken before the failure is published. So an owner that sees the failure and calls
+/// [`Recovery::must_restart`] waits for the result of `prepare`.
 fn fail_and_prepare(shared: &Shared, reason: String, prepare: impl FnOnce() -> Result<(), StartError>) {
     let mut must_restart = shared.recovery.must_restart.lock().unwrap_or_else(PoisonError::into_inner);
     shared.fail(reason);

@@ -14,11 +14,17 @@ const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// Work that is tried again after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
+    /// The engine frees the space of dead values.
     Collection,
+    /// The leader compacts history automatically.
     Compaction,
+    /// The store gets its newest format.
     Conversion,
+    /// The list of members is saved in the data directory.
     Members,
+    /// The member's progress is saved for its next start.
     Progress,
+    /// The scrubber reads the store.
     Scrub,
 }
 
@@ -97,7 +103,8 @@ impl Retries {
 }
 
 impl Failures {
-    /// It counts up to the last attempt, since the next one may succeed, however late it comes.
+    /// How long the failures have lasted, if that is worth a report. The time ends at the last
+    /// attempt, since the next one may succeed, however late it comes.
     fn lasted(&self) -> Option<Duration> {
         let lasted = self.last_at - self.first_at;
         (lasted >= REPORT_AFTER).then_some(lasted)

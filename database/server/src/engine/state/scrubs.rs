@@ -1,4 +1,7 @@
 //! The passes of the scrubber that somebody has asked for, and their results.
+//!
+//! Requested passes are numbered. A request returns the number of its pass, by which the caller
+//! asks for the report later. The scrubber's thread (`threads/scrub.rs`) runs the passes.
 
 use std::sync::OnceLock;
 use std::thread::Thread;
@@ -27,12 +30,13 @@ pub enum Scope {
 #[derive(Clone, Debug, Default)]
 pub struct PassReport {
     pub read_bytes: u64,
-    /// The damaged tables, values and files.
+    /// The number of damaged tables, values and files.
     pub findings: u64,
     /// The damage that is left, and what could not be read.
     pub problems: Vec<String>,
     /// The one among `problems` that describes damaged keys or history.
     pub store_damage: Option<String>,
+    /// `None` while the pass waits or runs.
     pub ended_at: Option<Instant>,
 }
 
@@ -40,14 +44,15 @@ struct State {
     /// The number before that of the first pass. It is random, so that a client cannot mistake a
     /// pass after a restart for its own.
     origin: u64,
-    /// The newest requested pass that has begun, and its report.
+    /// The number of the newest requested pass that has begun, and its report.
     begun: u64,
     report: PassReport,
     /// The report of the pass before that.
     previous: PassReport,
     /// The scope of the next pass, if one is requested.
     wanted: Option<Scope>,
-    /// The pass that was requested for a second voter, until its result is used.
+    /// The pass that checks the store before a second voter is added, until its result is used.
+    /// That voter could not copy a damaged store.
     for_voter: Option<u64>,
 }
 
@@ -67,8 +72,8 @@ impl Default for Scrubs {
 }
 
 impl Scrubs {
-    /// Requests a pass that begins from now on, and returns its number. Requests that come while
-    /// they wait share one pass.
+    /// Requests a pass that begins from now on, and returns its number. All requests that come
+    /// before it begins share it, with the widest of their scopes.
     pub fn request(&self, scope: Scope) -> u64 {
         let mut number = 0;
         self.state.send_modify(|state| {
@@ -81,8 +86,9 @@ impl Scrubs {
         number
     }
 
-    /// The number of the pass that decides about a second voter. An attempt takes over the pass of
-    /// an earlier one, unless that has ended more than `age_max` ago.
+    /// The number of the pass that decides whether a second voter may be added. A repeated attempt
+    /// to add one reuses the pass of an earlier attempt, unless that has ended more than `age_max`
+    /// ago.
     pub fn request_for_voter(&self, age_max: Duration) -> u64 {
         let earlier = self.state.borrow().for_voter;
         if let Some(number) = earlier
@@ -152,7 +158,7 @@ impl Shared {
         if let Some(found) = self.store.views.damage() {
             return Some(found.to_string());
         }
-        // The report says nothing during the first moments of a repair.
+        // During the first moments of a repair, the damage is neither a complaint nor a remark.
         if self.damage.report().damage.is_none() { None } else { Some("a repair is under way".to_owned()) }
     }
 }

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::questions::Questions;
 use crate::proto::summary::Outlook;
 
-/// The time over which changes are averaged.
+/// The time over which the rate of a shard's changes is averaged.
 const RATE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Why copies are suspended.
@@ -34,13 +34,14 @@ pub struct Shards {
     /// after a view was taken, that view holds all keys.
     may_be_divided: AtomicBool,
     pub state: watch::Sender<Arc<ShardsState>>,
-    /// The reads of more than single keys that the replica gathers now.
+    /// The number of reads of more than single keys that the replica is gathering from its peers.
     pub large_reads: AtomicUsize,
     pub past_revisions: PastRevisions,
     pub questions: Questions,
 }
 
-/// A replica's state of the shards. Only the map and the mode are always up to date.
+/// A replica's state of the shards. `map` and `auto` are always up to date, while the other fields
+/// are refreshed from time to time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardsState {
     pub map: Arc<ShardMap>,
@@ -50,19 +51,22 @@ pub struct ShardsState {
     pub copies: Vec<CopyProgress>,
     /// Whether they wait, because the store is nearly full.
     pub lacks_room: bool,
+    /// The mode of the planner.
     pub auto: AutoMode,
     /// The bytes of each shard in this store, once they are counted.
     pub bytes: Option<Vec<u64>>,
     pub outlook: Arc<ShardsOutlook>,
 }
 
-/// A replica's view of the other replicas and of the planner. Shards are named by rank.
+/// A replica's view of the other replicas and of the planner. A shard is named by its *rank*, its
+/// position in the map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardsOutlook {
+    /// The load of each shard; `None` if no healthy replica has reported it since the last plan.
     pub loads: Vec<Option<ShardLoad>>,
     /// The shards that no member in touch holds.
     pub lost: BTreeSet<usize>,
-    /// The next step with the time until it is due, at the leader.
+    /// The planner's next step, with the time until it is due. Only the leader has one.
     pub next_step: Option<(Reason, Duration)>,
     /// The rest, as `synod status` gets it.
     pub summary: Outlook,
@@ -95,7 +99,7 @@ impl Shards {
     }
 }
 
-/// A view of the store, and the keys about which it may be asked.
+/// A view of the store, with the keys that this member held in it. Only those may be read there.
 #[derive(Clone)]
 pub struct HeldView {
     pub view: Arc<StoreView>,
@@ -127,7 +131,8 @@ impl HeldView {
     }
 }
 
-/// The store's revisions during the last [`RATE_PERIOD`], the oldest first.
+/// The store's revisions during the last [`RATE_PERIOD`], the oldest first. The list of shards
+/// derives the rate of changes from them.
 #[derive(Default)]
 pub struct PastRevisions(Mutex<VecDeque<(Instant, Revision)>>);
 

@@ -10,14 +10,16 @@ use synod_datadir::free_space::{Reserve, bytes_on_disk, read_only_directory, spa
 use synod_storage::kv::FjallViews;
 use tokio::sync::watch;
 
-/// A measurement may wait for the disk, so requests read only its result.
+/// The last measurements. Taking one may wait for the disk, so requests only read the results.
 #[derive(Default)]
 pub struct Space {
-    /// Its receivers wake when it becomes full, or ceases to be.
+    /// The fuller of the store's disk and the log's. Receivers wake only when it becomes full, or
+    /// ceases to be.
     pub disk: watch::Sender<DiskSpace>,
     is_full: AtomicBool,
     files_bytes: AtomicU64,
-    /// The space that is not for new data, because making room takes it.
+    /// The free space that must be left for a copy of the tables, without which no room can be
+    /// made.
     copy_bytes: AtomicU64,
     /// A directory of the member whose file system is read-only.
     read_only: Mutex<Option<PathBuf>>,
@@ -53,13 +55,15 @@ impl Space {
         self.files_bytes.load(Ordering::Relaxed)
     }
 
-    /// A deletion and a merge each copy the live data of the tables before they free anything.
+    /// Measures the store's files, and the space for a copy of its tables. A deletion and a merge
+    /// each copy the live data of the tables before they free anything.
     pub fn measure_files(&self, data_dir: &Path, views: &FjallViews) {
         let store = data_dir.join("member/store");
         let generations = fs::read_dir(&store).into_iter().flatten().flatten();
         let values: u64 = generations.map(|entry| bytes_on_disk(&entry.path().join("values"))).sum();
         let files = bytes_on_disk(&store);
-        // These are soon gone: the copy that a merge has written so far, and what readers keep.
+        // These bytes are soon free again: the copy that a merge has written so far, and the files
+        // that only readers keep.
         let passing = files.saturating_sub(views.size_bytes());
         let copy = files.saturating_sub(values).min(views.live_bytes());
         self.files_bytes.store(files, Ordering::Relaxed);
@@ -67,7 +71,8 @@ impl Space {
     }
 
     /// Measures the disks of the store and of the log. Returns the bytes that the fuller one can
-    /// take before it is full. A disk that cannot be measured counts as having room.
+    /// take before it is full, or `u64::MAX` if neither can be measured. A disk that cannot be
+    /// measured counts as having room.
     pub fn measure_disk(&self, data_dir: &Path, views: &FjallViews) -> u64 {
         let measure = || {
             let mut of_store = Reserve::of(data_dir).disk();
@@ -75,11 +80,13 @@ impl Space {
                 disk.free_bytes = disk.free_bytes.saturating_sub(self.copy_bytes.load(Ordering::Relaxed));
             }
             let disks = [of_store, space_and_inodes_of(&data_dir.join("member/wal"))];
+            // A full disk has the key `None`, which is the least.
             disks.into_iter().flatten().filter(|disk| disk.size_bytes > 0).min_by_key(spare_bytes)
         };
         let mut fuller = measure();
         if !self.is_full() && fuller.is_some_and(DiskSpace::is_full) {
-            // A merge may have gone on since the files were measured.
+            // Measure again before the disk counts as full. A merge may have written more of its
+            // copy since the files were measured, and those bytes would count twice.
             self.measure_files(data_dir, views);
             fuller = measure();
         }

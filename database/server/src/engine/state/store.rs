@@ -16,17 +16,18 @@ use super::shards::{HeldView, Shards};
 use super::space::Space;
 use crate::metrics::Metrics;
 
-/// The bit of the size that stands for [`Usage::is_counting`], so that both are read at once.
+/// The bit of `size_bytes` that stands for [`Usage::is_counting`], so that one load reads both.
 const IS_COUNTING: u64 = 1 << 63;
 
-/// Snapshots that are sent at once.
+/// The most snapshots that are sent to clients at once.
 const SNAPSHOTS_MAX: usize = 2;
 
 /// What the apply thread has published of the store.
 pub struct PublishedStore {
     pub views: FjallViews,
     pub space: Arc<Space>,
-    /// A permit for each snapshot that is being sent: it keeps what its view shows.
+    /// A permit for each snapshot that is being sent. They are few, because each keeps the files of
+    /// its view from being removed.
     pub snapshots: Arc<Semaphore>,
     /// It has one permit, so that defragmentations run one at a time.
     pub defragmentation: Arc<Semaphore>,
@@ -46,8 +47,9 @@ struct NewestView {
     view: HeldView,
 }
 
-/// Counts at old revisions, which all views with these held keys share. A count is derived from
-/// that of a wider range, whose other keys may be gone after a move.
+/// The cached numbers of keys in ranges at old revisions. Only views with the same `held` keys may
+/// share them: a count is derived from that of a wider range, whose other keys may be gone after a
+/// shard has moved.
 #[derive(Default)]
 struct SharedCounts {
     held: Option<Arc<SpanSet>>,
@@ -96,6 +98,7 @@ impl PublishedStore {
         let mut counts = self.count_cache.write().unwrap_or_else(PoisonError::into_inner);
         let view = View::of(self.views.snapshot())?.with_count_cache(Arc::clone(&counts.cache));
         let mut view = shards.with_held_keys(view)?;
+        // The held keys can only be read from the view, so it may have got the wrong cache.
         if view.held != counts.held {
             *counts = SharedCounts { held: view.held.clone(), cache: Arc::default() };
             view.view = Arc::new(View::clone(&view.view).with_count_cache(Arc::clone(&counts.cache)));
@@ -153,11 +156,13 @@ impl PublishedStore {
         move || {
             let began = Instant::now();
             metrics.defragmenting.set(1);
+            // The merge needs room. The shared view would keep the old files, so it is dropped
+            // before the merge, and again in case a reader has taken one meanwhile.
             Reserve::of(&data_dir).release();
             drop_view(&view);
             let result = views.defragment();
             drop_view(&view);
-            // Scripts disarm the alarm next, and then expect room.
+            // Scripts disarm the alarm NOSPACE next, so the new room must be known at once.
             space.measure_files(&data_dir, &views);
             space.measure_disk(&data_dir, &views);
             metrics.defragmenting.set(0);
@@ -167,7 +172,7 @@ impl PublishedStore {
         }
     }
 
-    /// Drops the newest view. It keeps old memtables, and the files that the engine has replaced.
+    /// Drops the shared view, which keeps old memtables and the files that the engine has replaced.
     pub fn release_files(&self) {
         drop_view(&self.view);
     }

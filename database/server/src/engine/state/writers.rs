@@ -17,14 +17,18 @@ pub struct Writers {
 
 /// The last report of a writer.
 struct Seen {
+    /// The number of the report, which rises with each.
     serial: u64,
+    /// When this member first saw it.
     at: Instant,
 }
 
 impl Writers {
-    /// Adds its silence to each state.
+    /// Describes the writers of `states`, each with the time since this member first saw its
+    /// report.
     pub fn review(&self, states: Vec<WriterState>, now: Instant) -> Vec<Writer> {
         let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        // A writer with a newer report is dropped too, and enters again below with the time `now`.
         all.retain(|writer, seen| {
             states.iter().any(|state| state.writer == *writer && state.serial == seen.serial)
         });

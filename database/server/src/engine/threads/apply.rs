@@ -1,4 +1,9 @@
-//! Applies committed entries to the node's replica, in order.
+//! Applies committed entries to the node's replica, in order, and does the replica's other jobs.
+//!
+//! [`Applier`] is the worker of the apply queue. After each job it first publishes the replica's
+//! state in [`Shared`], and then delivers the replies, so that a client can read its own change.
+//! The core may run it on its own thread if the jobs are few and small ([`is_quick`]), and the
+//! engine does not lag.
 
 mod meter;
 mod outlook;
@@ -28,15 +33,16 @@ use crate::engine::state::inputs::CoreInput;
 use crate::engine::state::{Shared, recovery};
 use crate::metrics::signed;
 
-/// Entries of consecutive jobs that are applied as one batch.
+/// Consecutive jobs are merged into one batch until that has this many entries.
 const BATCH_ENTRIES_MAX: usize = 4_096;
-/// Bytes of these entries. The engine gets a copy of the whole batch, and no client is answered
-/// before its end.
+/// Merging also ends at this many bytes, because the engine gets a copy of the whole batch, and no
+/// client is answered before its end.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// This many changes of single keys take about half a millisecond, for which the core can wait.
 const QUICK_ENTRIES_MAX: usize = 128;
 const QUICK_BYTES_MAX: usize = 64 << 10;
-/// A batch may still be slow, because of reads from the disk or many watches.
+/// A batch that takes longer is slow. Even a small one may be, because of reads from the disk or
+/// many watches.
 const SLOW_BATCH: Duration = Duration::from_millis(20);
 /// After a slow batch, only the apply thread applies entries for this long.
 const SLOW_FOR: Duration = Duration::from_secs(1);
@@ -48,6 +54,7 @@ const CHECK_PERSISTED_EVERY: Duration = Duration::from_millis(20);
 pub struct Applier {
     replica: Replica<Engine>,
     shared: Arc<Shared>,
+    /// The replica's replies for clients and results for the node, until they are delivered.
     out: Output<Node>,
     meter: Meter,
     reporter: Reporter,
@@ -55,7 +62,8 @@ pub struct Applier {
     published: raft::Index,
     /// Whether the last report of the replica had damage.
     is_damaged: bool,
-    /// The versions of the members and of the shard map as of the entry `published`.
+    /// The versions of the members and of the shard map as of the entry `published`. Only a change
+    /// of these can give this member the only copy of some keys.
     layout: Option<(u64, raft::Index)>,
     data_dir: PathBuf,
     began: Instant,
@@ -69,7 +77,8 @@ pub struct Applier {
 }
 
 /// Whether the core's thread may do these jobs itself: they are few, and each touches few keys.
-/// With `has_large_reads` a small answer of another member may let such a read go on.
+/// While the replica `has_large_reads`, no message about shards is quick, because even a small
+/// answer may let such a read go on.
 pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
     let mut count = 0;
     let mut bytes = 0;
@@ -84,6 +93,8 @@ pub fn is_quick(jobs: &[Job], has_large_reads: bool) -> bool {
     })
 }
 
+/// Whether a job other than applying is quick: a read of single keys, or small messages about
+/// shards. `all_keys` is false for a transaction that names a range.
 fn is_quick_routing(job: &Job, has_large_reads: bool) -> bool {
     match job {
         Job::Read { query: Query::Range(request), .. } => request.range.is_single(),
@@ -144,11 +155,16 @@ impl Applier {
         self.sweep_pace.add_work(entries, began.elapsed());
     }
 
-    /// Prepares readers for a job: a view can show its effects before they are published.
+    /// Prepares readers for a job, because a view can show its effects before they are published.
+    /// From here on they look into their view for the users or the held keys, if the job may change
+    /// those.
     fn expect(&self, job: &Job) {
         let Shared { auth, shards, .. } = &*self.shared;
         match job {
             Job::Apply { entries, .. } => {
+                // The entries are not decoded here, so the format level stands for the kind of
+                // change. A level that is not known to leave the users alone counts as changing
+                // them.
                 for entry in entries {
                     match command_of(entry).map_or(Level::FIRST, |bytes| Envelope::peek_level(bytes)) {
                         level if level < Level::AUTH || level == Level::TIMES => {}
@@ -193,9 +209,12 @@ impl Applier {
                 shared.outcomes.set_only_copy(replica.has_only_copy());
             }
             shared.alarms.publish(replica);
+            // The users can only have changed if `expect` has set the guard, or it was set before.
+            // Publishing clears it again if authentication is off.
             let has_changed = shared.auth.is_guarded() && shared.auth.publish(replica.auth(), applied);
             if has_changed && shared.auth.is_guarded() && !shared.freshness.is_current() {
-                // They may have been permitted by users that were out of date at that time.
+                // The member may be behind the cluster, so it may have permitted these watches by
+                // users that were already out of date.
                 shared.clients.end_watches();
             }
             shared.members.publish(replica);
@@ -225,6 +244,8 @@ impl Applier {
         }
     }
 
+    /// Notes whether the engine is making something durable, and tells the core whether applying
+    /// may take long.
     fn set_persisting(&mut self, is_persisting: bool) {
         if is_persisting {
             self.persisting_since.get_or_insert_with(Instant::now);
@@ -253,6 +274,7 @@ impl QueueWorker for Applier {
         self.set_persisting(self.replica.is_persisting());
     }
 
+    /// Does one step of the replica's idle work, such as the sweep.
     fn run_timers(&mut self) {
         let began = Instant::now();
         let step_began = (self.meter.is_compacting() && self.has_idle_work).then_some(began);
@@ -282,6 +304,7 @@ impl QueueWorker for Applier {
     }
 }
 
+/// Publishes the replica's damage. If no repair can help, it begins a recovery in a new directory.
 fn publish_damage(replica: &Replica<Engine>, shared: &Shared, data_dir: &Path) {
     let report = replica.damage();
     if report.must_recover && shared.raft_status().leader.is_some() && shared.failure().borrow().is_none() {
@@ -308,11 +331,13 @@ fn merge(job: Job, jobs: &mut VecDeque<Job>) -> Job {
     Job::Apply { boot, entries }
 }
 
+/// Passes the replica's replies to the clients, and its results to the core.
 fn deliver(out: &mut Output<Node>, shared: &Shared) {
     let events = shared.watch_backlogs.add(&out.replies);
     if events > 0 {
         shared.metrics.events.inc_by(events);
     }
+    // A token must be valid before its client gets it.
     for done in &mut out.done {
         let Done::Applied(applied) = done else { continue };
         if !applied.logins.is_empty() {

@@ -1,4 +1,8 @@
 //! Runs the node's state machine: feeds it inputs and carries out its effects.
+//!
+//! [`Core`] is the worker of the core's queue, so it runs on whichever thread is the combiner. It
+//! handles all waiting inputs as one *round*. The steps of a round only collect their writes,
+//! messages, responses and jobs, and `flush` hands these out at its end.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -24,7 +28,7 @@ use crate::engine::state::inputs::{ClientCommand, CoreInput, DiskWork};
 use crate::engine::state::{Shared, recovery};
 use crate::proto::inspect::{Item, Step, record};
 
-/// Commands in one step.
+/// The most commands in one step.
 const BATCH_COMMANDS_MAX: usize = 1_024;
 
 pub struct Core {
@@ -38,20 +42,22 @@ pub struct Core {
     began: Instant,
     /// When the last step began.
     stepped: Mono,
+    /// The id of the next command.
     next_request: u64,
     /// Writes that the disk does not have yet, and the ticket of the first.
     writes: Vec<Bytes>,
     first_write: Option<Ticket>,
     outbox: Outbox,
-    /// Started when it is first needed.
+    /// The threads that read keys ahead. They start when they are first needed.
     read_ahead: Option<ReadAhead>,
     is_only_voter: bool,
     leads: bool,
     /// When the round's first step began, if this member leads.
     leading_since: Option<Instant>,
-    /// Empty between calls; kept for its allocation.
+    /// This and `effects` are empty between calls, and kept for their allocations.
     batch: Vec<ClientCommand>,
     effects: Vec<Effect<Node>>,
+    /// The round's jobs for the replica, and its responses to clients.
     jobs: Vec<Job>,
     responses: Vec<(RequestId, ClientResponse)>,
     scratch: BytesMut,
@@ -76,7 +82,8 @@ impl Core {
 
             began: Instant::now(),
             stepped: Mono::ZERO,
-            // A life on an older copy of the directory must not repeat the names of proposals.
+            // A proposal is named by its member, boot number and id. A life on an older copy of the
+            // directory repeats a boot number, so the ids begin at random.
             next_request: (random() >> 3) + 1,
             writes: Vec::new(),
             first_write: None,
@@ -99,6 +106,7 @@ impl Core {
         self.flush();
     }
 
+    /// Handles one input. A client's command is only added to `batch`, for `run_commands`.
     fn handle(&mut self, input: CoreInput, batch: &mut Vec<ClientCommand>) {
         match input {
             CoreInput::Client(command) => batch.push(command),
@@ -141,7 +149,7 @@ impl Core {
             }
             commands.push(command);
         }
-        // They are registered before the step, since another thread may respond at once.
+        // The clients are registered before the step, since another thread may respond at once.
         self.shared.clients.register(waiters);
         self.step(Input::Command { id: RequestId(first), command: Command::Batch(commands) });
     }
@@ -150,7 +158,8 @@ impl Core {
         self.step_with(input, None);
     }
 
-    /// `permit` is that of a received frame.
+    /// Steps the node, and carries out the effects that need not wait for a write. `permit` is that
+    /// of a received frame, by which a recording names the frame.
     fn step_with(&mut self, input: Input<Node>, permit: Option<&Permit>) {
         let mut effects = std::mem::take(&mut self.effects);
         if let Some(words) = self.network.recorder.words() {
@@ -175,6 +184,8 @@ impl Core {
         let context = Context { me: self.me, now: self.stepped, wall: wall(), credit: &credit };
         let step = || self.runner.step(&mut self.node, &context, input, &mut RandomChoices, effects);
         if let Err(panic) = catch_unwind(AssertUnwindSafe(step)) {
+            // The node panics when it finds that this member has lost data. The next start must
+            // then be a recovery.
             if self.node.has_lost_data() {
                 recovery::begin_in_place(&self.shared, &panic_text(&*panic));
             }
@@ -182,6 +193,7 @@ impl Core {
         }
     }
 
+    /// As `step_node`, while a recording is on.
     #[cold]
     fn step_recorded(
         &mut self,
@@ -201,7 +213,8 @@ impl Core {
         self.network.recorder.add(record::Event::Step(step));
     }
 
-    /// Notes the progress of this round, before any client of it is answered.
+    /// Adds this round to the timeline that explains slow requests. It must come before any client
+    /// of the round is answered.
     fn mark(&self) {
         if self.shared.clients.waiting() == 0 {
             return;
@@ -249,6 +262,7 @@ impl Core {
                 tracing::warn!("stepping down, because no majority has answered for an election timeout")
             }
             Action::Note(name, value) => {
+                // An answer is overdue. A ping shows sooner whether a link has died.
                 if name == "raft.resend" {
                     self.network.transport.ping_soon();
                 }
@@ -257,8 +271,8 @@ impl Core {
         }
     }
 
-    /// Reads the keys of entries ahead, but only from a slow disk: those in memory would only be
-    /// read twice.
+    /// Reads the keys of entries ahead, but only while the store's reads are slow. Keys that are in
+    /// memory would only be read twice.
     fn read_ahead(&mut self, entries: &[raft::Entry]) {
         if self.shared.store.views.has_slow_reads() {
             let views = self.shared.store.views.clone();
@@ -300,8 +314,8 @@ impl Core {
     /// Hands out what the steps produced. The disk takes longest, so its work goes first.
     fn flush(&mut self) {
         self.mark();
-        // A single voter has nothing else to do while its disk writes. Under light load this thread
-        // writes itself, after all else.
+        // A single voter has nothing else to do while its disk writes. So under light load this
+        // thread writes the log itself, after it has handed out everything else.
         let writes_here = self.is_only_voter
             && self.shared.is_lightly_loaded()
             && self.shared.syncs_quickly()
@@ -338,6 +352,7 @@ impl Core {
         }
     }
 
+    /// Publishes the node's state for the other threads.
     fn publish(&mut self) {
         detection::follow(&mut self.node, self.stepped, &self.config, &self.shared, &self.network.transport);
         let node = &self.node;
@@ -409,11 +424,13 @@ impl QueueWorker for Core {
     }
 }
 
+/// The wall clock. Its error is unknown, so it has the largest bound.
 fn wall() -> Wall {
     let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Wall { since_epoch, error: Duration::MAX }
 }
 
+/// Tells the node how much the links to its peers can take, and how they are doing.
 struct TransportCredit<'t>(&'t Transport);
 
 impl Credit for TransportCredit<'_> {

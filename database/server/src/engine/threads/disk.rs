@@ -16,9 +16,11 @@ use crate::engine::state::combiner::QueueWorker;
 use crate::engine::state::inputs::{CoreInput, DiskWork};
 use crate::metrics::signed;
 
-/// After this time without writes the log is settled: it marks what was acknowledged.
+/// After this time without writes the log is *settled*: it appends marks, so that damage to its
+/// last records cannot be mistaken for a torn write.
 const SETTLE_AFTER: Duration = Duration::from_millis(500);
-/// A quicker sync is not worth waking a thread, which takes a third of this.
+/// A sync that takes at most this long is not worth waking the disk's thread, which takes a third
+/// of this time.
 const QUICK_SYNC: Duration = Duration::from_micros(500);
 /// This many bytes take no longer to write than one byte.
 const QUICK_BYTES_MAX: usize = 4 << 10;
@@ -35,7 +37,7 @@ pub struct Disk {
     failure: Option<LogError>,
 }
 
-/// Whether these writes take no longer than the shortest sync.
+/// Whether these writes are so small that they add nothing to the time of a sync.
 pub fn is_quick(writes: &[Bytes]) -> bool {
     writes.iter().map(Bytes::len).sum::<usize>() <= QUICK_BYTES_MAX
 }
@@ -54,9 +56,11 @@ impl Disk {
 
     fn write(&mut self, works: &mut VecDeque<DiskWork>) -> Result<(), LogError> {
         let mut forget = None;
+        // The ticket of the last write, and the bytes of all writes, that the coming sync covers.
         let mut last = None;
         let mut appended = 0;
         let woke = Instant::now();
+        // The store's format 4 is what keeps older versions out.
         self.has_new_format = self.has_new_format || self.shared.store.views.separates_values();
         while let Some(work) = works.pop_front() {
             match work {
@@ -67,6 +71,8 @@ impl Disk {
                     }
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
                     self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
+                    // Only the end of a sync is padded, so that the next sync begins in a new
+                    // block.
                     if self.has_new_format && works.is_empty() {
                         padding::pad(&self.log, appended, &mut writes);
                     }
@@ -100,7 +106,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Does nothing after a failure: what is not acknowledged must not be written.
+    /// Runs `act`, and stops the member if that fails. After a failure it does nothing, because the
+    /// content of the disk is unknown then.
     fn unless_failed(&mut self, act: impl FnOnce(&mut Disk) -> Result<(), LogError>) {
         if self.failure.is_none()
             && let Err(failure) = act(self)

@@ -1,5 +1,5 @@
-//! The work of the three threads that run the node: [`core`], [`disk`] and [`apply`], and of
-//! the one that looks after the [`space`] on the disk.
+//! The work of the three threads that run the node: [`core`], [`disk`] and [`apply`]. Two further
+//! threads look after the [`space`] on the disk, and [`scrub`] the files.
 
 pub mod apply;
 pub mod core;

@@ -39,6 +39,7 @@ const DELAY_MAX: Duration = Duration::from_millis(1);
 /// The most bytes that precede the entries of an append.
 const HEAD_BYTES: usize = 64;
 
+/// Where an [`Outbox`] sends its frames. It is a trait so that tests can record them.
 pub trait FrameSender {
     /// Queues the frame of a message; `false` when it was dropped.
     fn queue(&self, id: SendId, to: NodeId, frame: Bytes) -> bool;
@@ -83,8 +84,8 @@ impl FrameSender for Network {
     }
 }
 
-/// What determines an append. The number of its entries is enough, because a leader never changes
-/// an entry of its log.
+/// The values that identify an append, without its entries. Their number is enough, because a
+/// leader never changes an entry of its log.
 #[derive(PartialEq, Eq)]
 struct AppendName {
     term: raft::Term,
@@ -97,7 +98,7 @@ struct AppendName {
 pub struct Outbox {
     peers: BTreeMap<NodeId, PeerOutbox>,
     scratch: BytesMut,
-    /// The last append that was encoded since the last flush.
+    /// The last append that was encoded since the last flush, with its frame.
     last_append: Option<(AppendName, Bytes)>,
     /// When the first delayed notice must leave.
     deadline: Option<Instant>,
@@ -108,10 +109,12 @@ struct PeerOutbox {
     /// Frames are queued and not flushed.
     is_queued: bool,
     delayed: Option<CommitNotice>,
+    /// When the last append was queued for this peer.
     last_append: Option<Instant>,
     /// The last append followed the one before within [`DELAY_MAX`].
     is_busy: bool,
-    /// The peer has forwarded proposals since its last notice.
+    /// The peer has forwarded proposals or asked for entries since its last notice, so its clients
+    /// wait for the next one.
     is_waiting: bool,
 }
 
@@ -141,6 +144,7 @@ impl Outbox {
             }
             Message::Raft(raft::Message::Committed { .. }) => {
                 if peer.is_busy && !peer.is_waiting {
+                    // A newer notice inherits the deadline, so that delays do not add up.
                     let deadline = peer.replace_delayed(sender).unwrap_or(now + DELAY_MAX);
                     peer.delayed = Some(CommitNotice { id, deadline, frame });
                     self.deadline = Some(self.deadline.map_or(deadline, |first| first.min(deadline)));
@@ -181,7 +185,7 @@ impl Outbox {
         frame
     }
 
-    /// Must see every message that a peer sends.
+    /// Notes whether a peer waits for a commit notice. Call this for every message that arrives.
     pub fn received(&mut self, from: NodeId, message: &Message) {
         if let Message::Forward(_) | Message::Expedite = message {
             self.peers.entry(from).or_default().is_waiting = true;
@@ -225,6 +229,7 @@ impl PeerOutbox {
         Some(notice.deadline)
     }
 
+    /// Queues the delayed notice, if there is one and `which` accepts it.
     fn queue_delayed(
         &mut self,
         sender: &impl FrameSender,

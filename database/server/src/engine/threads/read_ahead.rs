@@ -13,12 +13,14 @@ use synod_database::change::Envelope;
 use synod_database::raft::Entry;
 
 const THREADS: usize = 8;
-/// Further keys are left to the apply thread, and so are longer ones. That is 1 MiB.
+/// The bounds of the queue, which so holds at most 1 MiB. Further keys and longer ones are left to
+/// the apply thread.
 const WAITING_KEYS_MAX: usize = 1_024;
 const KEY_BYTES_MAX: usize = 1_024;
 
 /// The threads. They end when this is dropped, without reading the keys that wait.
 pub struct ReadAhead {
+    /// The sender of the queue. It is `None` only during the drop.
     keys: Option<Arc<SyncSender<Box<[u8]>>>>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -29,6 +31,8 @@ impl ReadAhead {
         let (keys, waiting) = sync_channel::<Box<[u8]>>(WAITING_KEYS_MAX);
         let waiting = Arc::new(Mutex::new(waiting));
         let keys = Arc::new(keys);
+        // A closed channel still yields the keys in it. This handle shows the threads at once that
+        // the sender is gone, so that they skip those.
         let owner = Arc::downgrade(&keys);
         let run = move || {
             let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).recv().ok();
@@ -42,7 +46,8 @@ impl ReadAhead {
         Self { keys: Some(keys), threads: (0..THREADS).filter_map(start).collect() }
     }
 
-    /// Queues the keys of each entry up to its first range, without waiting. Returns their number.
+    /// Queues the single keys of each entry, without waiting. It skips the rest of an entry once
+    /// that names a range. Returns the number of keys that were queued.
     pub fn add(&self, entries: &[Entry]) -> u64 {
         let Some(keys) = &self.keys else { return 0 };
         let mut queued = 0;
@@ -66,7 +71,8 @@ impl ReadAhead {
 impl Drop for ReadAhead {
     fn drop(&mut self) {
         self.keys = None;
-        // The threads keep the store's directory locked.
+        // The threads keep the store's directory locked, so they must be gone before it is opened
+        // again.
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }

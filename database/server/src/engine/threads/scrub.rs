@@ -67,7 +67,9 @@ fn has_ended(ended: &Receiver<()>) -> bool {
 /// What has been repaired since the start.
 #[derive(PartialEq, Eq)]
 struct RepairCounts {
+    /// The entries of the store that other members have supplied.
     restored_entries: u64,
+    /// The damaged tables that the engine has corrected or replaced.
     mended_tables: u64,
 }
 
@@ -82,11 +84,12 @@ impl RepairCounts {
 
 struct Pass<'a> {
     shared: &'a Shared,
-    /// `None` for a requested pass.
+    /// The rate of a regular pass; `None` for a requested pass.
     bytes_per_second: Option<u64>,
     ended: &'a Receiver<()>,
     began: Instant,
     report: PassReport,
+    /// Whether the member stops, or this regular pass has given way to a requested one.
     is_interrupted: bool,
     /// See [`Scrubbed::has_skipped_values`].
     has_skipped_values: bool,
@@ -155,7 +158,8 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    /// Reads the store again, now that the damaged blocks should be gone.
+    /// Reads the store again, for the values that a damaged table has hidden. Its blocks should be
+    /// gone by now.
     fn read_skipped_values(&mut self) {
         if self.read_store().is_err() || self.has_skipped_values {
             self.report.problems.push("a damaged table has kept the pass from reading all values".to_owned());
@@ -178,6 +182,7 @@ impl<'a> Pass<'a> {
     fn count_complete_pass(&self) {
         let metrics = &self.shared.metrics;
         let PassReport { findings: damaged, read_bytes: bytes, .. } = self.report;
+        // Only the first pass, a pass with findings, and the one after that are logged.
         let is_news = damaged > 0 || metrics.scrub_last_findings.get() > 0 || metrics.scrub_passes.get() == 0;
         if is_news {
             tracing::info!(damaged, bytes, "the scrubber has read all files");
@@ -189,6 +194,7 @@ impl<'a> Pass<'a> {
     /// Waits until the damage is repaired, or is known to stay.
     fn wait_for_repair(&mut self) {
         let began = Instant::now();
+        // When damage was last seen.
         let mut damaged_at = began;
         while damaged_at.elapsed() < REPAIRED_AFTER && began.elapsed() < REPAIR_TIME_MAX {
             if self.shared.damage.report().is_unrepaired {

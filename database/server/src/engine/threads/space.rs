@@ -13,7 +13,8 @@ use crate::engine::state::store::PublishedStore;
 
 /// How often the shared view is dropped, and the files are measured.
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
-/// The disk is measured again before it can have become full at this pace.
+/// The fastest pace at which a disk is assumed to fill. It is measured again before it can have
+/// become full at this pace.
 const FILLED_BYTES_PER_MS: u64 = 1 << 20;
 const FILLED_INODES_PER_MS: u64 = 64;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -28,7 +29,9 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
     let mut has_warned = false;
     loop {
         let spare_bytes = space.measure_disk(data_dir, &store.views);
-        // The reserve waits until the store needs it. Whatever fills the disk would take it too.
+        // A full disk alone does not release the reserve, because whatever has filled the disk
+        // would take that space too. It is released when the store needs it: after a compaction, or
+        // when the engine's writes fail.
         let compacted_before = compacted;
         compacted = store.compacted();
         let has_compacted = compacted != compacted_before;
@@ -65,6 +68,7 @@ pub fn run(store: &PublishedStore, data_dir: &Path, ended: &Receiver<()>) {
 /// The time in which a disk cannot become full, within the bounds of a pause.
 fn time_to_fill(disk: DiskSpace, spare_bytes: u64) -> Duration {
     let mut millis = spare_bytes / FILLED_BYTES_PER_MS;
+    // Some file systems report no number of inodes.
     if disk.inodes > 0 {
         millis = millis.min(disk.free_inodes / FILLED_INODES_PER_MS);
     }

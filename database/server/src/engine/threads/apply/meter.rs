@@ -15,7 +15,8 @@ use synod_machine::NodeId;
 use crate::accounting::Throttle;
 use crate::metrics::{Metrics, SnapshotMetrics, signed};
 
-/// The most decisions that are timed. One whose proposal times out is never applied.
+/// The most decisions of transactions that are timed. Without a bound they would pile up, because
+/// one whose proposal times out is never applied.
 const DECIDING_MAX: usize = 5_000;
 /// The time between two lines about a snapshot that is arriving.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -24,13 +25,15 @@ pub struct Meter {
     metrics: Arc<Metrics>,
     /// A batch that takes longer is counted as slow, and logged.
     slow_apply: Duration,
+    /// Limits the rate of the log lines about slow batches.
     slow_lines: Throttle,
     /// When the compaction was applied whose history is being removed.
     compacting_since: Option<Instant>,
     /// The snapshots for other members, by their receivers.
     sending: BTreeMap<NodeId, Departure>,
     receiving: Option<Arrival>,
-    /// When the first decision about each proposal was made, by sequence number.
+    /// For each transaction over several shards that is not applied yet, when its comparisons were
+    /// first decided. The key is the sequence number of its proposal.
     deciding: BTreeMap<u64, Instant>,
 }
 
@@ -86,6 +89,7 @@ impl Meter {
                 }
             }
             Job::Snapshot(raft::Job::Install { from, chunk, .. }) => {
+                // This is the first chunk of a snapshot, so any earlier one was given up.
                 if chunk.cursor.is_empty() {
                     self.end_receiving(false);
                 }
@@ -182,7 +186,8 @@ impl Meter {
         self.compacting_since.is_some()
     }
 
-    /// Notes how far that removal is; `step` is the time of the step that was just done, if any.
+    /// Notes the progress of removing compacted history. `step` is the time of the step that was
+    /// just done, if any.
     pub fn compacted(&mut self, step: Option<Duration>, is_finished: bool) {
         if let Some(step) = step {
             self.metrics.compaction_step_millis.observe(step.as_secs_f64() * 1e3);

@@ -1,4 +1,5 @@
-//! A replica's view of the other replicas, of the zones and of the planner.
+//! Computes a replica's *outlook*: its view of the other replicas, of the zones and of the planner.
+//! The apply thread publishes it for `synod status` and `synod shard`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,21 +25,25 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     let shards = &replica.shard_map().shards;
     let zones = replica.zones();
     let mut lost = BTreeSet::new();
+    // The members that are behind with some shard, or have yet to copy it.
     let mut behind = BTreeSet::new();
     let mut exposures = BTreeMap::<_, Exposure>::new();
     for (rank, shard) in shards.iter().enumerate() {
-        // The zone of each running replica. A member without a zone is a zone by itself.
+        // The zone of each running replica. A member without a zone is a zone by itself, so a zone
+        // is `Ok(name)` or `Err(member)` here.
         let mut running = Vec::new();
         for id in &shard.replicas {
             let condition = replica.condition_for(*id, rank);
             if matches!(condition, Condition::Behind | Condition::Lacking) {
                 behind.insert(id.0);
             }
+            // Conditions are ordered from the best to the worst, and only `Sound` is better.
             if condition <= Condition::Behind {
                 running.push(zones.get(id).ok_or(id));
             }
         }
         for zone in BTreeSet::from_iter(shard.replicas.iter().map(|id| zones.get(id).ok_or(id))) {
+            // The running replicas that would outlast the loss of this zone.
             let left = running.iter().filter(|other| **other != zone).count();
             let exposure = exposures.entry(zone).or_default();
             exposure.stopped += u32::from(left * 2 <= shard.replicas.len());
@@ -55,10 +60,11 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     if !zones.is_empty() {
         let is_running = |id| replica.condition_of(id) <= Condition::Behind;
         let votes = decisive_votes(&zones, &replica.point().configuration.voters, is_running);
-        // With fewer than three zones, one always has too many. That is no news.
+        // With fewer than three zones, one always has too many votes, so that is not reported.
         if BTreeSet::from_iter(zones.values()).len() >= 3 {
             summary.votes_in_one_zone = votes.unwrap_or(0) as u32;
         }
+        // Without a majority of the voters, all shards stop.
         summary.stopped_by_zone = match votes {
             Some(_) => Some(shards.len() as u32),
             None => exposures.values().map(|exposure| exposure.stopped).max(),
@@ -77,6 +83,7 @@ pub fn outlook_of(replica: &Replica<Engine>) -> ShardsOutlook {
     ShardsOutlook { loads: replica.shard_loads(), lost, next_step, summary }
 }
 
+/// The message for an obstacle that keeps the planner from an aim, for the shards with these ranks.
 fn describe(aim: Aim, obstacle: Obstacle, ranks: &[usize], shards: &[Shard]) -> summary::Obstacle {
     let mut described = summary::Obstacle::default();
     described.need += match aim {
@@ -134,8 +141,8 @@ fn describe_members(assessment: &Assessment) -> summary::Assessment {
     described
 }
 
-/// The most running voters of one zone, if the other running ones are no majority. A member without
-/// a zone is a zone by itself.
+/// The number of running voters in the zone that has the most, if the loss of that zone would leave
+/// no majority; otherwise `None`. A member without a zone is a zone by itself.
 fn decisive_votes(
     zones: &BTreeMap<NodeId, String>,
     voters: &BTreeSet<NodeId>,

@@ -26,27 +26,29 @@ const OUTLOOK_EVERY: Duration = Duration::from_millis(500);
 /// The characters of a key that a log line shows.
 const KEY_CHARACTERS_MAX: usize = 64;
 
-/// The state that was reported last.
+/// The state of the shards as it was reported last, so that only changes are logged.
 pub struct Reporter {
+    /// Whether this member's copies wait for room.
     lacks_room: bool,
     map: Arc<ShardMap>,
     examined_at: Instant,
     /// When the replica was last told about the disk.
     disk_seen_at: Instant,
     outlook: LastOutlook,
+    /// The keys that this member holds.
     held: SpanSet,
     /// The keys that this member shall hold, and lacks.
     lacked: SpanSet,
     /// The keys whose shards take no changes.
     unavailable: SpanSet,
-    /// Those of them whose absent replicas are being replaced.
+    /// The unavailable keys whose absent replicas are being replaced.
     repaired: SpanSet,
 }
 
 struct LastOutlook {
     outlook: Arc<ShardsOutlook>,
     taken_at: Instant,
-    /// The plan to which it belongs.
+    /// The log index of the plan to which it belongs.
     planned: raft::Index,
 }
 
@@ -107,6 +109,7 @@ impl Reporter {
     fn report_room(&mut self, replica: &Replica<Engine>) {
         let is_copying = !self.lacked.spans().is_empty();
         let me = replica.node();
+        // Some shards are copied however full the member is, and so never wait for room.
         let waits = |shard: &Shard| shard.names(me) && !shard.needs_copy_at(me, |id| replica.is_in_touch(id));
         let lacks_room = is_copying && replica.lacks_room_for_copies() && self.map.shards.iter().any(waits);
         if self.lacks_room != lacks_room {
@@ -119,6 +122,7 @@ impl Reporter {
         }
     }
 
+    /// Logs what has changed for each shard, updates the metrics, and publishes the state.
     fn examine(&mut self, replica: &Replica<Engine>, shared: &Shared) {
         let map = Arc::clone(&self.map);
         let held = replica.held_keys();
@@ -134,6 +138,7 @@ impl Reporter {
         for (span, shard) in map.iter() {
             let keys = || describe(&span);
             let lacks = shard.names(me) && !held.covers(&span);
+            // Each pair in this loop has the state at the last examination, and the present one.
             match (self.lacked.covers(&span), lacks) {
                 (false, true) => tracing::info!("this member begins to copy the shard {}", keys()),
                 (true, false) if shard.names(me) => {
@@ -185,6 +190,7 @@ impl Reporter {
         self.repaired = repaired.into_iter().collect();
         if self.held != *held {
             self.held.clone_from(held);
+            // The shared view includes the held keys, so readers need a new one.
             shared.store.publish(replica.revision(), replica.compacted());
         }
 
@@ -201,6 +207,7 @@ impl Reporter {
         }));
     }
 
+    /// Renews the outlook of a divided keyspace if it is out of date, with its metrics.
     fn review_outlook(&mut self, replica: &Replica<Engine>, shared: &Shared) {
         let LastOutlook { outlook: before, taken_at, planned } = &self.outlook;
         let is_current = *planned == self.map.planned
@@ -234,8 +241,9 @@ impl Reporter {
     }
 }
 
-/// Whether an outlook names the members that are leaving or away. An operator who has announced one
-/// absence may ask at once whether another member can stop.
+/// Whether an outlook names exactly the members that are leaving or away. If not, it must be
+/// renewed without delay: an operator who has announced one absence may ask at once whether another
+/// member can stop.
 fn shows_intents(outlook: &Outlook, intents: &Intents) -> bool {
     outlook.leaving.iter().eq(intents.leaving.iter().map(|id| &id.0))
         && outlook.away_seconds.keys().eq(intents.away.keys().map(|id| &id.0))

@@ -1,10 +1,11 @@
-//! Bounds the steps that remove compacted history by time, because changes wait for each.
+//! Sizes the steps of the sweep so that each takes a bounded time, because clients' changes wait
+//! for it. The size of a step is the number of compacted changes that it removes.
 //!
-//! A change of the history takes microseconds if its blocks are in memory, and a hundred times as
-//! long if they are on a slow disk. So the size of a step follows from the time of the last ones.
-//! A step may always take twice as long as the jobs before it, or the history would outgrow its
-//! removal under a heavy load. It also has at least two changes for each of their entries, because
-//! its measured time includes the replica's other upkeep.
+//! Removing a change takes microseconds if its blocks are in memory, and a hundred times as long if
+//! they are on a slow disk. So the size of a step follows from the time of the last ones. A step
+//! may always take twice as long as the jobs before it, or the history would outgrow its removal
+//! under a heavy load. It also has at least two changes for each entry of those jobs, because its
+//! measured time includes the replica's other upkeep.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ const STEP_CHANGES_MIN: usize = 32;
 
 #[derive(Default)]
 pub struct SweepPace {
-    /// A moving average. It is zero before the first step.
+    /// A moving average of the time to remove one change. It is zero before the first step.
     per_change: Duration,
     /// The time and the entries of the jobs since the last step.
     work: Duration,
@@ -27,7 +28,7 @@ impl SweepPace {
         self.work += took;
     }
 
-    /// The most changes of the next step.
+    /// The most changes of the next step. It also resets the count of the jobs.
     pub fn next_step(&mut self) -> usize {
         let time = STEP_TIME.max(2 * std::mem::take(&mut self.work));
         let changes = time.as_nanos().checked_div(self.per_change.as_nanos()).unwrap_or(0);
