@@ -33,7 +33,7 @@ pub struct Status {
     pub applied_index: u64,
     /// The size of the store that the quota counts, in bytes.
     pub store_bytes: u64,
-    /// The part of that size that is live data; all of it for a member.
+    /// The part of that size that is live data. A member reports the whole size here.
     pub store_bytes_in_use: u64,
     /// The space quota, 0 for none.
     pub quota_bytes: u64,

@@ -1,7 +1,9 @@
-//! Which parts of a member are stalled, and for how long.
+//! Which parts of a member are stalled, and for how long. It also has the flags that make a member
+//! not ready, or send its clients away (*shedding*).
 //!
-//! The member's watchdog (`engine/watchdog.rs`) writes this. Probes, `synod status`, metrics and
-//! the service manager read it. That takes no lock of the parts themselves, which may hang.
+//! The member's watchdog (`engine/watchdog.rs`) writes the complaints. Probes, `synod status`,
+//! metrics and the service manager read them. That takes no lock of the parts themselves, which may
+//! hang.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +30,7 @@ pub struct Health {
     is_cut_off: AtomicBool,
     /// Whether the member sends its clients away. Each call reads this flag.
     is_shedding: AtomicBool,
-    /// It has the value of that flag, for the connections that wait for a change.
+    /// A copy of `is_shedding`, for the connections that wait for a change.
     shedding: watch::Sender<bool>,
     /// The threads for client connections that were started beside the member's own runtime.
     io_threads: Mutex<Vec<Handle>>,
@@ -70,7 +72,8 @@ impl Health {
         self.lock().complaints.clone()
     }
 
-    /// The complaints that a restart might end. It would only hide damage.
+    /// The complaints that a restart might end. Damage is left out, since a restart would only hide
+    /// it.
     pub(crate) fn stalls(&self) -> Vec<Complaint> {
         self.complaints().into_iter().filter(|complaint| complaint.part != DATA_PART).collect()
     }

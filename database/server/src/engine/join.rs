@@ -5,6 +5,9 @@
 //! peer URLs, and saves the answer in its data directory. From then on it starts like any member
 //! that has been there before. A member that has lost its directory gets the list in the same way,
 //! and then [recovers](super::state::recovery).
+//!
+//! A *founder* is one of the first members of a new cluster. A process with an empty directory
+//! looks like one even if it has only lost its disk, so it asks the other members too.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -23,9 +26,11 @@ use super::state::recovery;
 
 /// How long the other members are queried while none answers.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long a member may not know the new member yet: it may be behind.
+/// How long the queries go on after the first answer, while no answer lists the new member. The
+/// members that answer may not have applied its addition yet.
 const LAG_MAX: Duration = Duration::from_secs(3);
-/// How long a member may take to answer a founder, which is seldom late.
+/// How long a question about an existing cluster waits for a member's answer. It is also the pause
+/// between the rounds of `watch_founder`.
 const FOUNDING_PATIENCE: Duration = Duration::from_secs(1);
 pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
@@ -67,6 +72,8 @@ pub async fn join(
     is_own: impl Fn(&KnownMember) -> bool,
 ) -> Result<(), JoinError> {
     let began = Instant::now();
+    // The error to return if the time runs out. A member's answer says more than a failure to reach
+    // another one, so such a failure does not replace it.
     let mut refusal = JoinError::Unreachable("there are none".to_owned());
     let mut answered_at = None;
     loop {
@@ -109,7 +116,8 @@ pub async fn join(
 /// # Errors
 /// [`JoinError::StartedBefore`].
 pub async fn check_founder(config: &MemberConfig, tls: &TlsOptions) -> Result<(), JoinError> {
-    // A restore changes the cluster's id, and keeps those of the members.
+    // The cluster's id is not compared, because a restore changes it and keeps the ids of the
+    // members.
     match find_cluster(config, tls, |_, known| known.id == config.member_id).await {
         Some(membership) => Err(started_before(&membership)),
         None => Ok(()),
@@ -128,6 +136,7 @@ pub async fn rejoin(
     is_own: impl Fn(&Membership, &KnownMember) -> bool,
 ) -> Result<bool, JoinError> {
     let Some(membership) = find_cluster(config, tls, is_own).await else { return Ok(false) };
+    // If the member answers at its own peer URLs, it still runs in another process.
     let own = membership.members.iter().filter(|member| member.id == membership.member_id);
     let answers = ask_all(own.flat_map(|member| &member.peer_urls), config, tls).await;
     if answers.iter().any(|(answer, _)| answer.member_id == membership.member_id) {
@@ -137,12 +146,14 @@ pub async fn rejoin(
     Ok(true)
 }
 
-/// Restarts a founder that turns out to be the empty disk of a member of a restored cluster, whose
-/// other members were down at its start. Their cluster has another id, so they never greet it.
+/// Restarts a founder that turns out to be a member of a restored cluster that has lost its disk.
+/// Its start has missed this if the other members were down. Their cluster has another id, so no
+/// handshake between peers reveals the loss either, and this task has to keep asking.
 pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
     let config = &handle.config;
     let shared = &handle.shared;
-    // Members of the cluster from before a restore may still run.
+    // A restored member must not mistake members that still run from before the restore for its own
+    // cluster.
     if shared.lives.record().is_restored || shared.recovery.is_recovering() {
         return;
     }
@@ -150,6 +161,7 @@ pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
         answer.cluster_id != config.cluster_id && known.id == config.member_id
     };
     tokio::time::sleep(FOUNDING_PATIENCE).await;
+    // The questions end once the member's own cluster has proved to work.
     while shared.members.is_new() && !shared.freshness.was_confirmed() {
         if let Some(membership) = find_cluster(config, &tls, is_own).await {
             let reason = format!(
@@ -163,9 +175,9 @@ pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
     }
 }
 
-/// The members of a cluster that has seen this member start, with this one as the directory's
-/// owner. An answer of a member with a leader is preferred: another may be left over from before a
-/// restore.
+/// The members of a cluster that has seen this member start, with `member_id` set to the one that
+/// `is_own` recognizes. An answer of a member with a leader is preferred, because another may be
+/// left over from before a restore. Among equals, the newest list wins.
 async fn find_cluster(
     config: &MemberConfig,
     tls: &TlsOptions,
@@ -236,6 +248,7 @@ pub(super) async fn ask_briefly(url: &str, config: &MemberConfig, tls: &TlsOptio
     tokio::time::timeout(FOUNDING_PATIENCE, asking).await.ok()?.ok()
 }
 
+/// The members as the one at a peer URL knows them. The error is a text for the operator.
 async fn ask(url: &str, tls: Option<(&TlsFiles, &TlsOptions)>) -> Result<Membership, String> {
     let text = ask_text(url, tls).await?;
     if Membership::peer_data(&text).is_some_and(|data| data.is_waiting || data.is_forcing) {

@@ -48,7 +48,7 @@ const PERSIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats of a leader at rest within an election timeout. They are few because each wakes every
 /// member.
 const HEARTBEATS_AT_REST: u32 = 4;
-/// How long entries wait for company on their way to an observer for which nobody waits.
+/// How long the leader collects entries before it sends them to an observer for which nobody waits.
 const OBSERVER_DELAY: Duration = Duration::from_millis(10);
 /// The wait before a member's name and URLs are published again.
 const PUBLISH_RETRY: Duration = Duration::from_millis(500);
@@ -69,6 +69,7 @@ pub struct Member {
 /// crash. Afterwards the data directory can be opened again.
 struct Threads {
     shared: Arc<Shared>,
+    /// The core, disk and apply threads, which end when their queues are closed.
     handles: Vec<JoinHandle<()>>,
     monitors: Vec<Monitor>,
 }
@@ -89,7 +90,7 @@ impl Threads {
         }
     }
 
-    /// Ends the threads, and notes for the next start the member's progress.
+    /// Ends the threads, and saves the member's progress for the next start.
     fn end_in_order(mut self) {
         self.join();
         let Shared { lives, freshness, .. } = &*self.shared;
@@ -97,6 +98,9 @@ impl Threads {
             let mut status = self.shared.raft_status();
             let mut record = lives.record();
             record.committed = record.committed.max(status.last_committed);
+            // `stopped_at` promises the next start that this life has shown its clients nothing
+            // beyond `record.committed`. A member that has failed, or may still be behind an
+            // earlier life, cannot promise that.
             let is_in_order = !freshness.may_be_behind() && self.shared.failure().borrow().is_none();
             record.stopped_at = is_in_order.then_some(status.records_at_close);
             if let Some(note) = &mut status.log_note
@@ -124,11 +128,13 @@ impl Threads {
 impl Drop for Threads {
     fn drop(&mut self) {
         self.join();
-        // This waits until a loss of data is noted.
+        // This call is only made for its lock. Another thread may be saving a loss of data for the
+        // next start, and the files must stay writable until it has finished.
         self.shared.recovery.must_restart();
         self.shared.lives.close();
         self.shared.outcomes.close();
-        // The watchdog ends last, since it reports a thread that hangs.
+        // The monitors end after the node's threads, since the watchdog reports a thread that
+        // hangs.
         while let Some(Monitor { sender, thread }) = self.monitors.pop() {
             drop(sender);
             // The scrubber waits for requests too, so it does not wait on its channel.
@@ -197,10 +203,14 @@ impl Member {
         }
         replica.set_replace_after(votes.replace_after);
 
-        // The store of an older version may be empty too, if all its entries are still in the log.
+        // Each start writes a `Boot` to the log. An empty store alone does not prove that the
+        // member is new: that of an older version may be empty too, if all its entries are still in
+        // the log.
         let is_first_start = !saved.iter().any(|write| matches!(write, Write::Boot { .. }));
         let is_new = is_first_start && replica.point().index.0 == 0;
-        // A member that joins has an empty store and a changed list of members.
+        // A first start founds a cluster if the store came with data, as after a restore, or if the
+        // list of members has never changed. A member that joins has an empty store and a changed
+        // list.
         let is_founding = is_first_start && (!is_new || opened.membership.index == 0);
         let convert_after = store_format::at_start(&views, options.store_format, is_new);
         let is_recovering = opened.lives.guard.condition != Condition::Sound;
@@ -243,6 +253,7 @@ impl Member {
             raft.last = last_entry(&saved);
         });
         publish_replica(&shared, &replica);
+        // The member is new until the cluster has the id of this data directory, its `home`.
         let known = shared.members.state().attributes.get(&NodeId(config.member_id)).map(|known| known.home);
         shared.members.set_new(known != Some(directory_id));
 
@@ -316,6 +327,7 @@ impl Member {
         self.start_monitor("synod-watch", move |_, ended| watchdog.run(ended))
     }
 
+    /// Starts a [`Monitor`]. `run` must return when the sender of its channel is dropped.
     fn start_monitor(
         &mut self,
         name: &'static str,
@@ -479,6 +491,8 @@ fn start_transport(
     transport.home = directory_id;
     transport.homes = published_directories(Arc::clone(shared));
     transport.peers = shared.members.peers(config);
+    // These handles answer questions at the peer port. They have no transport, since that is only
+    // being built.
     let asked = MemberHandle::for_member(Arc::clone(config), Arc::clone(shared), Weak::new());
     let served = asked.clone();
     transport.introduction = Introduction::new(move || asked.introduction().into())
@@ -490,6 +504,7 @@ fn start_transport(
     let admission = Arc::clone(&greeter);
     let deliver = move |delivery| {
         let input = match delivery {
+            // Two kinds of frames are not for the node. These guards handle them if they match.
             Delivery::Frame { from, bytes, .. } if admission.receive_progress(from, &bytes) => return,
             Delivery::Frame { from, bytes, .. } if shared.shards.questions.receive(from, &bytes) => return,
             Delivery::Frame { from, bytes, permit } => match Message::decode(bytes) {
@@ -517,8 +532,8 @@ fn start_transport(
     Ok(Transport::start_listening(transport, sockets, Some(greeter), deliver, runtime)?)
 }
 
-/// A follower stands for election as soon as its link to the leader closes. So a link outlasts a
-/// silence that the longest election timeout permits.
+/// The timeouts of the links to peers. A follower stands for election as soon as its link to the
+/// leader closes. So a link must outlast the longest election timeout, which is twice `election`.
 fn link_timeouts(election: Duration) -> Timeouts {
     let usual = Timeouts::default();
     let least = election.saturating_mul(2);
@@ -530,17 +545,18 @@ fn published_directories(shared: Arc<Shared>) -> Homes {
     Homes::new(move |member| shared.members.with_peers(|peers| peers.directory(NodeId(member))))
 }
 
-/// Confirms the member's state after its start, with each new leader and after a pause, until it
-/// stops.
+/// Keeps the member's [`Freshness`] up to date, until the member stops. It makes a linearizable
+/// read after the start, with each new leader, and after the process was paused.
 async fn confirm_state(handle: MemberHandle) {
     let freshness = &handle.shared.freshness;
     let mut leaders = handle.shared.leader.subscribe();
     loop {
         freshness.tick(Instant::now(), freshness::TICK + handle.config.election);
+        // This is unrelated to freshness, and only shares the tick.
         handle.shared.shards.past_revisions.note(Instant::now(), handle.shared.store.revision());
         let has_leader = leaders.borrow_and_update().is_some();
         if has_leader && !freshness.is_current() {
-            // It is tried again with the next tick.
+            // A successful read confirms the state. A failed one is repeated at the next tick.
             let _ = handle.wait_for(Consistency::Linearizable).await;
         }
         tokio::select! {

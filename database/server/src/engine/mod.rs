@@ -8,6 +8,7 @@
 //! - `threads` run the node.
 //! - `state` is what all of these share.
 //! - `auth` knows users and tokens; `inspect` keeps timings and recordings.
+//! - `source` is the client of the cluster that this one follows.
 //!
 //! # Threads
 //! ```text
@@ -25,8 +26,8 @@
 //! - **apply** applies committed entries and responds to clients. After each batch it publishes a
 //!   view of the store.
 //! - Reads are done by the client's own task, on the published view. For a linearizable read core
-//!   first says that the view is fresh enough. Keys that the view lacks are gathered by the
-//!   replica.
+//!   first says that the view is fresh enough. In a divided keyspace, the replica gathers the
+//!   keys that the view lacks from its peers.
 //!
 //! A thread takes all that is in its queue at once. So batches form under load, and nothing waits
 //! for a batch to fill. Unless the load is heavy, waking a thread costs as much as its work. Then

@@ -33,7 +33,8 @@ pub struct MemberOptions {
     pub store_format: StoreFormat,
     /// When the leader records the times of revisions.
     pub revision_times: RevisionTimes,
-    /// The rate at which the scrubber reads the store; `None` for 16 MiB, and 0 for no scrubber.
+    /// The rate at which the scrubber reads the store; `None` for 16 MiB a second. With 0 it runs
+    /// only on request.
     pub scrub_bytes_per_second: Option<u64>,
     /// The most bytes for the newest versions of rewritten keys; `None` for 14 MiB.
     pub version_cache_bytes: Option<usize>,
@@ -53,12 +54,14 @@ pub struct MemberOptions {
     /// Where the changes of this member's clients are logged.
     #[doc(hidden)]
     pub audit_log: Option<Arc<dyn AuditLog>>,
-    /// The etcd that the cluster follows, if it has members.
+    /// How to reach the source of a live migration or a standby. Without a source, its list of
+    /// members is empty.
     #[doc(hidden)]
     pub follow: FollowOptions,
 }
 
-// The released type has these traits. Nothing changes the hidden trait objects through it.
+// An earlier release of this type has these two traits, so they must stay. The compiler does not
+// derive them because of the trait objects, but nothing changes those through this type.
 impl UnwindSafe for MemberOptions {}
 impl RefUnwindSafe for MemberOptions {}
 

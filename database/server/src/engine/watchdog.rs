@@ -16,8 +16,8 @@
 //!   stops after a while.
 //! - A store whose damage is not repaired at once counts as stalled, because other members can
 //!   answer what this one cannot.
-//! - Only the time between checks counts. A machine that slept, or a process that was suspended, is
-//!   not stalled.
+//! - At most a second counts between two checks. So a machine that slept, or a process that was
+//!   suspended, is not stalled.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,11 +44,12 @@ const LONG_TIMEOUT_FACTOR: u32 = 5;
 const FATAL_AFTER: Duration = Duration::from_secs(60);
 /// Applying gets this long, because a batch of the largest deletions takes a good part of it.
 const FATAL_APPLY_AFTER: Duration = Duration::from_secs(600);
-/// The threads that serve sockets are checked less often, because each check wakes them.
+/// The threads that serve sockets are asked only once in this many checks, because that wakes them.
 const IO_CHECK_EVERY: u32 = 3;
 const LOG_PART: &str = "log";
 const CORE_PART: &str = "core";
 
+/// A part of the member that the watchdog checks.
 struct Part {
     /// Its label in metrics.
     name: &'static str,
@@ -57,12 +58,13 @@ struct Part {
     timeout: Duration,
     /// After this time the member stops; `None` for parts that may recover.
     fatal_after: Option<Duration>,
-    /// [`Progress::steps`].
+    /// Reads the part's counter of steps, as [`Progress::steps`]; `None` while it has no work.
     steps: Box<dyn FnMut() -> Option<u64> + Send>,
-    /// What is wrong with the part although it makes steps.
+    /// Returns what is wrong with the part even if it makes steps. That counts as a stall at once.
     trouble: Box<dyn FnMut() -> Option<String> + Send>,
     last_trouble: Option<String>,
     last_steps: Option<u64>,
+    /// How long it has had work without making a step.
     stalled: Duration,
     /// How long it has been the first stalled part.
     stalled_first: Duration,
@@ -97,7 +99,8 @@ impl Part {
         Part { trouble: Box::new(trouble), ..self }
     }
 
-    /// `retries` returns an operation that the part keeps retrying, and since how long.
+    /// Makes it a trouble if the part has been retrying an operation for a while. `retries` returns
+    /// the words for that operation, and for how long it has failed.
     fn with_retries(self, mut retries: impl FnMut() -> Option<(String, Duration)> + Send + 'static) -> Part {
         self.with_trouble(move || {
             let (what, since) = retries().filter(|(_, since)| *since >= TIMEOUT_MIN)?;
@@ -126,7 +129,7 @@ impl Part {
     }
 }
 
-/// Each may wait for those before it.
+/// The parts of the member, in an order in which each may wait for those before it.
 struct Parts(Vec<Part>);
 
 impl Parts {
@@ -157,9 +160,10 @@ impl Parts {
 pub struct Watchdog {
     handle: MemberHandle,
     parts: Parts,
-    /// What the node was told last.
+    /// Whether the node was last told that the member is unfit to lead.
     is_unfit: bool,
-    /// Whether the store's collector failed at the last check.
+    /// Whether the store's collector, which frees the space of dead values, failed at the last
+    /// check.
     collector_fails: bool,
 }
 
@@ -170,9 +174,11 @@ impl Watchdog {
         let [segments, store] = storage;
         let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
+        // Each of these parts' closures needs its own handle to the shared state.
         let [disk, apply, core, data] = [(); 4].map(|()| Arc::clone(&handle.shared));
         let views = handle.shared.store.views.clone();
         let metrics = Arc::clone(&handle.shared.metrics);
+        // The part "io" covers the member's own runtime, and the further threads for clients.
         let mut first = responses_of(runtime);
         let mut others = responses_of_all(move || metrics.health.io_threads().clone());
         let responses = now_and_then(move || first().or(others()));
@@ -204,7 +210,8 @@ impl Watchdog {
                 .fatal_after(FATAL_AFTER),
             Part::new("io", "a thread that serves sockets has not answered", long, responses)
                 .fatal_after(FATAL_AFTER),
-            // It has no steps. It is the last, since it is never the cause of another's stall.
+            // This part has no steps. It is the last, since it is never the cause of another's
+            // stall.
             Part::new(DATA_PART, "", long, || None).with_trouble(move || data.damage.complaint()),
         ]);
         Watchdog { handle, parts, is_unfit: false, collector_fails: false }
@@ -223,7 +230,7 @@ impl Watchdog {
     pub(super) fn check(&mut self, elapsed: Duration) {
         let shared = Arc::clone(&self.handle.shared);
         let metrics = &shared.metrics;
-        // A merge may have found some.
+        // A merge may have found damage that the replica does not know of yet.
         shared.review_damage();
         let complaints = self.parts.check(elapsed);
         for part in &self.parts.0 {
@@ -237,8 +244,8 @@ impl Watchdog {
         if let Some(reason) = self.parts.failure() {
             shared.fail(reason);
         }
-        // The node measures its log itself. A stalled core would get the news when it has
-        // recovered.
+        // Two parts are left out. The node measures its log itself, and a stalled core would get
+        // the news only when it has recovered.
         let is_unfit = complaints.iter().any(|complaint| ![LOG_PART, CORE_PART].contains(&complaint.part));
         if self.is_unfit != is_unfit {
             self.is_unfit = is_unfit;
@@ -251,6 +258,7 @@ impl Watchdog {
         self.check_lag(elapsed);
     }
 
+    /// Compares the end of this member's log with the one that the leader has last reported.
     fn check_lag(&self, elapsed: Duration) {
         let shared = &self.handle.shared;
         let raft = shared.raft_status();
@@ -310,7 +318,8 @@ fn now_and_then(mut steps: impl FnMut() -> Option<u64> + Send) -> impl FnMut() -
     }
 }
 
-/// Spawns a task at each call, and counts those that ran. The runtime has work while one has not.
+/// The steps of a runtime, for a [`Part`]. A call spawns a task, unless the last one has yet to
+/// run. In that case the runtime has work, and the result is the number of tasks that have run.
 fn responses_of(runtime: Handle) -> impl FnMut() -> Option<u64> + Send {
     let responses = Arc::new(AtomicU64::new(0));
     let mut spawned = 0;

@@ -7,12 +7,13 @@ const BUCKETS: usize = 6;
 
 pub struct LastMinute<T> {
     began: Instant,
+    /// A ring. A bucket is emptied when a later period first uses it.
     buckets: [Bucket<T>; BUCKETS],
 }
 
 #[derive(Default)]
 struct Bucket<T> {
-    /// The number of its ten seconds, counted from the beginning.
+    /// The number of the ten seconds that it covers, counted from `began`.
     period: u64,
     measured: T,
 }

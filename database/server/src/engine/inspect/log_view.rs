@@ -12,6 +12,7 @@ use super::{hex, millis};
 /// The most runs of terms that are shown. They are the newest.
 const RUNS_MAX: usize = 16;
 
+/// The positions in the log at one moment, for the service Inspect.
 #[derive(Clone)]
 pub struct LogView {
     taken: Instant,
@@ -22,7 +23,9 @@ pub struct LogView {
     applied: u64,
     bytes: usize,
     terms: Vec<TermRun>,
+    /// The progress of the other members. It is empty unless this member leads.
     followers: Vec<Follower>,
+    /// The number of leases.
     pub leases: usize,
 }
 
@@ -109,6 +112,7 @@ pub fn term_runs(raft: &Raft) -> Vec<TermRun> {
     let mut last = raft.last_index().0;
     while last >= log.first().0 && runs.len() < RUNS_MAX {
         let term = log.term(Index(last));
+        // The run begins somewhere in `low..=first`.
         let mut low = log.first().0;
         let mut first = last;
         while low < first {

@@ -25,7 +25,7 @@ use self::timeline::Timeline;
 pub use self::timeline::{Mark, OwnCommits, Stage};
 pub use self::words::{Words, counted};
 
-/// How long a description waits for the core and for the store.
+/// How long [`Question::ask`] waits for a new answer.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// The measurements that only the services Inspect and Load read.
@@ -33,9 +33,10 @@ pub struct Inspection {
     pub began: Instant,
     pub timeline: Timeline,
     pub syncs: Syncs,
+    /// The core answers this.
     pub log: Question<LogView>,
     pub slow: SlowRequests,
-    /// The answer is `None` if the store could not be read.
+    /// The number of held keys. The answer is `None` if the store could not be read.
     pub keys: Question<Option<KeyCount>>,
     pub sizes: Question<Sizes>,
 }
@@ -75,8 +76,8 @@ impl<T> Default for Question<T> {
 }
 
 impl<T: Clone> Question<T> {
-    /// Calls `send` unless the question is open. Returns the new answer, or the last one if the new
-    /// one takes too long.
+    /// Calls `send`, which must lead to a call of [`Question::answer`], unless the question is
+    /// open. Returns the new answer, or the last one if the new one takes too long.
     pub async fn ask(&self, send: impl FnOnce()) -> Option<T> {
         let mut answers = self.answer.subscribe();
         if !self.is_open.swap(true, Ordering::AcqRel) {
@@ -96,6 +97,7 @@ impl<T: Clone> Question<T> {
     }
 }
 
+/// A member without a vote is an observer, unless it `is_learner`.
 pub fn role_name(role: Role, lacks_vote: bool, is_learner: bool) -> &'static str {
     match role {
         Role::Follower if lacks_vote && is_learner => "learner",
@@ -107,7 +109,7 @@ pub fn role_name(role: Role, lacks_vote: bool, is_learner: bool) -> &'static str
     }
 }
 
-/// Ids are text, because the numbers of JavaScript have only 53 bits.
+/// An id for JSON. It is text, because the numbers of JavaScript have only 53 bits.
 pub fn hex(id: u64) -> String {
     format!("{id:x}")
 }

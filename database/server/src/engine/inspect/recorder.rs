@@ -47,7 +47,7 @@ type Responses = mpsc::Sender<Result<Bytes, RequestError>>;
 pub struct Recorder {
     is_on: AtomicBool,
     next_call: AtomicU64,
-    /// It is there until the reader has everything, or has gone.
+    /// The present recording. It stays after its end, until the reader has everything or has gone.
     recording: Mutex<Option<Recording>>,
 }
 
@@ -58,11 +58,11 @@ struct Recording {
     records_left: u32,
     bytes_left: usize,
     unsent: VecDeque<Unsent>,
-    /// Why and when it has ended.
+    /// Why it has ended, and how long after its beginning.
     end: Option<(End, Duration)>,
 }
 
-/// An encoded response that has only its records yet.
+/// The encoded records of one response. Its other fields are appended when it is sent.
 #[derive(Default)]
 struct Unsent {
     bytes: BytesMut,
@@ -75,7 +75,7 @@ impl Recorder {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// The words for records; `None` while nobody records.
+    /// The means to describe things in records; `None` while nobody records.
     pub fn words(&self) -> Option<Arc<Words>> {
         if !self.is_on() {
             return None;
@@ -83,7 +83,7 @@ impl Recorder {
         self.lock().as_ref().map(|recording| Arc::clone(&recording.words))
     }
 
-    /// Records a client's request, and returns the id for its answer.
+    /// Records a client's request. Returns the id for its answer, or `None` while nobody records.
     pub fn request(&self, kind: &str, text: &dyn Fn(&Words) -> String) -> Option<u64> {
         let text = text(&*self.words()?);
         let id = self.next_call.fetch_add(1, Ordering::Relaxed);
@@ -95,8 +95,8 @@ impl Recorder {
         self.add(Event::Answer(Call { id, kind: outcome.to_owned(), text }));
     }
 
-    /// Records that a message is handed to the transport. The time is taken before `queue`, since
-    /// the frame may arrive before that returns.
+    /// Hands a message to the transport with `queue`, and records that. Returns whether it was
+    /// queued. The time is taken before `queue`, since the frame may arrive before that returns.
     #[cold]
     pub fn depart(&self, id: SendId, queue: impl FnOnce() -> Result<FrameId, NotSent>) -> bool {
         let mut recording = self.lock();
@@ -123,7 +123,8 @@ impl Recorder {
         }
     }
 
-    /// The time is taken under the lock, so the records of all threads are in its order.
+    /// Records an event. The time is taken under the lock, so the records of all threads are in the
+    /// order of their times.
     pub fn add(&self, event: Event) {
         let mut recording = self.lock();
         self.append(&mut recording, Instant::now(), event);
@@ -150,7 +151,7 @@ impl Recorder {
         self.has_ended(recording, time);
     }
 
-    /// Ends the recording if it has reached a limit.
+    /// Ends the recording if it has reached a limit. Returns whether it has ended, now or earlier.
     fn has_ended(&self, recording: &mut Recording, time: Duration) -> bool {
         if time >= recording.length {
             recording.end.get_or_insert((End::Time, recording.length));
@@ -223,6 +224,8 @@ impl Reader {
         let now = recording.began.elapsed();
         self.recorder.has_ended(recording, now);
         let Unsent { bytes: records, last } = recording.unsent.pop_front().unwrap_or_default();
+        // The response's time says up to when the reader has all records. Only the response with
+        // the last records may announce the end.
         let (end, time) = if recording.unsent.is_empty() {
             recording.end.unwrap_or((End::None, now))
         } else {
@@ -259,7 +262,7 @@ impl Drop for Reader {
         let mut recording = self.recorder.lock();
         self.recorder.is_on.store(false, Ordering::Relaxed);
         let ended = recording.take();
-        // Its memory is freed without the lock, for which the core may wait.
+        // The lock is released before the records are freed, because the core may wait for it.
         drop(recording);
         drop(ended);
     }

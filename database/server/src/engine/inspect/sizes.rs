@@ -1,4 +1,5 @@
-//! The last count of the store's sizes by key.
+//! The last count of the store's sizes by key, for `Load/Sizes`. A count reads the whole store
+//! (`handle/sizes.rs`), so its result is reused.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use synod_storage::kv::Span;
 
 use crate::accounting::Sample;
 
-/// A count is reused for this long, and for [`REUSE_FACTOR`] times as long as it took.
+/// A count is reused for [`REUSE_FACTOR`] times as long as it took, but at least for this long.
 const REUSE_MIN: Duration = Duration::from_secs(2);
 const REUSE_FACTOR: u32 = 20;
 
@@ -22,10 +23,12 @@ pub struct Sizes {
 pub struct Count {
     /// The keys that the member held.
     pub spans: Vec<Span>,
+    /// The bytes of these keys and of their history, summarized in a bounded number of rows.
     pub sample: Sample,
 }
 
 impl Sizes {
+    /// Whether it is reused, so that no new count begins.
     pub fn is_fresh(&self) -> bool {
         self.began.elapsed() < self.reused_for()
     }

@@ -12,7 +12,7 @@ use super::last_minute::LastMinute;
 use super::timeline::Stage;
 use super::{counted, millis};
 
-/// The requests that are shown, and that each bucket keeps.
+/// The number of requests that are shown, and that each bucket keeps.
 const REQUESTS_MAX: usize = 10;
 /// Quicker requests are never shown.
 const SLOW_FROM: Duration = Duration::from_millis(1);
@@ -30,10 +30,12 @@ pub struct SlowRequest {
 
 pub struct SlowRequests {
     began: Instant,
+    /// The slowest requests of each bucket of ten seconds, the slowest first.
     minute: Mutex<LastMinute<Vec<SlowRequest>>>,
-    /// The microseconds of the quickest request in a full bucket, and the second in which that
-    /// bucket ends. Most requests are turned away by these two, without a lock.
+    /// The microseconds of the quickest request in the last bucket that was full. A request must be
+    /// slower to enter it. This and `floor_until` turn most requests away without a lock.
     floor: AtomicU64,
+    /// The end of that bucket, in seconds since `began`.
     floor_until: AtomicU64,
 }
 
@@ -71,7 +73,7 @@ impl SlowRequests {
 }
 
 impl SlowRequest {
-    /// `skipped` is the number of slow requests before it that have no line.
+    /// Logs the request. `skipped` is the number of slow requests before it that have no line.
     pub fn log(&self, user: Option<&str>, address: IpAddr, result: &str, skipped: u64) {
         let stages = self.stages.iter().map(|(stage, time)| format!("{} {time:.1?}", name_of(*stage)));
         let stages = Vec::from_iter(stages).join(", ");

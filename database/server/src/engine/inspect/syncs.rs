@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use super::last_minute::LastMinute;
 use super::millis;
 
-/// A class is told by the highest bit of its microseconds and this many further bits. So a
-/// percentile is at most an eighth too high.
+/// The histogram has *classes* of durations, which work like floating-point numbers: the highest
+/// bit of the microseconds and this many further bits select the class. So a percentile is at most
+/// an eighth too high.
 const FINE_BITS: u32 = 3;
 const CLASSES: usize = 32 << FINE_BITS;
 
@@ -52,6 +53,8 @@ impl Syncs {
         }
 
         let syncs: u64 = all.counts.iter().copied().map(u64::from).sum();
+        // The end of the class that has this share of the syncs at or below it; `None` without
+        // syncs.
         let percentile = |percent: u64| {
             let mut seen = 0;
             let class = all.counts.iter().position(|count| {
@@ -69,6 +72,8 @@ impl Syncs {
     }
 }
 
+/// The index of a duration's class. `shift` is its exponent, and `fine` its mantissa without the
+/// leading 1.
 fn class_of(took: Duration) -> usize {
     let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX).max(1 << FINE_BITS);
     let shift = micros.ilog2() - FINE_BITS;

@@ -23,7 +23,7 @@ use synod_machine::NodeId;
 /// The marks that are kept. A request that outlives them has a stage `unknown`.
 const MARKS_MAX: usize = 2_048;
 
-/// The core's state after a round of inputs.
+/// The core's state after a round of inputs. It is unrelated to the marks in the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark {
     pub at: Instant,
@@ -40,7 +40,7 @@ pub struct Mark {
 /// The proposals of this member that were committed in one round.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnCommits {
-    /// The lowest and the highest request id. Ids begin at 1, so the default contains none.
+    /// The lowest and the highest request id. No id is 0, so the default contains none.
     lowest: u64,
     highest: u64,
     /// The index of the last of these entries.
@@ -48,6 +48,7 @@ pub struct OwnCommits {
 }
 
 impl OwnCommits {
+    /// Finds the entries that the running process has proposed among those that `jobs` apply.
     pub fn among(jobs: &[Job], me: NodeId) -> OwnCommits {
         let mut own = OwnCommits { lowest: u64::MAX, ..OwnCommits::default() };
         for job in jobs {
@@ -85,6 +86,7 @@ pub enum Stage {
     Apply,
     /// A read waited for the leader's confirmation, and for this member to apply that much.
     Confirm,
+    /// The store was being read.
     Read,
 }
 
@@ -117,6 +119,8 @@ impl Timeline {
         id: Option<u64>,
         is_read: bool,
     ) -> Vec<(Stage, Duration)> {
+        // The marks from when the core took the request until its end. `is_cut` says that earlier
+        // ones may have been dropped.
         let (marks, is_cut) = {
             let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             let is_before = |mark: &Mark| mark.at < began || id.is_some_and(|id| mark.next_request <= id);
@@ -125,18 +129,24 @@ impl Timeline {
             (marks, first == 0 && all.len() == MARKS_MAX)
         };
 
+        // `committed` is the position of the mark whose round has committed the request.
         let has_id =
             |mark: &Mark| id.is_some_and(|id| (mark.commits.lowest..=mark.commits.highest).contains(&id));
         // A proposal that was sent again may be committed after later ones.
         let committed = marks.iter().rposition(has_id);
+        // `led_from` is the position from which the term of the last mark in `waiting` has had a
+        // leader. All time before it counts as waiting for a leader.
         let waiting = &marks[..committed.map_or(marks.len(), |committed| committed + 1)];
         let last_leader = waiting.last().map(|mark| (mark.term, true));
         let led_from = waiting.iter().rposition(|mark| Some((mark.term, mark.has_leader)) != last_leader);
         let led_from = led_from.map_or(0, |before| before + 1);
 
+        // The time before the first mark is one stage. Then each mark decides the stage until the
+        // next.
         let first_stage = if is_cut { Stage::Unknown } else { Stage::Queue };
         let mut stages = vec![(first_stage, marks.first().map_or(ended, |mark| mark.at) - began)];
         for (number, mark) in marks.iter().enumerate() {
+            // The index of the request's entry. If that is unknown, the log's end stands for it.
             let index = committed.map_or(mark.last, |committed| marks[committed].commits.index);
             let stage = match committed {
                 Some(committed) if number >= committed => Stage::Apply,

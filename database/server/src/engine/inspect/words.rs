@@ -22,7 +22,9 @@ use crate::text::shorten;
 const KEY_CHARACTERS_MAX: usize = 48;
 const VALUE_CHARACTERS_MAX: usize = 24;
 
+/// Describes things for one recording. An item is *routine* if an idle cluster has its like too.
 pub struct Words {
+    /// The members' ids, each with its name.
     names: Vec<(u64, String)>,
     shows_values: bool,
 }
@@ -32,7 +34,8 @@ impl Words {
         Words { names, shows_values }
     }
 
-    /// `received` is the frame of a message.
+    /// Describes the input of a step. `received` is the frame that has brought it, if it is a
+    /// message.
     pub fn input(&self, input: &Input<Node>, received: Option<FrameId>) -> Item {
         match input {
             Input::Start { .. } => item("start", String::new(), false),
@@ -43,7 +46,8 @@ impl Words {
             Input::Command { command, .. } => item("command", self.command(command), is_routine(command)),
             Input::Durable(ticket) => Item { number: ticket.0, ..item("durable", String::new(), true) },
             Input::Done(done) => {
-                // The message that follows from it shows the traffic of shards.
+                // Other results are routine. For the traffic of shards, the message that follows
+                // from the result says enough.
                 let matters = matches!(
                     done,
                     Done::Applied(_) | Done::Restored { .. } | Done::Listed(_) | Done::Snapshot(_)
@@ -56,8 +60,9 @@ impl Words {
         }
     }
 
-    /// The effects of a step, without timers and replies. Its first message gets the id `next`, and
-    /// writes up to `durable` hold nothing back.
+    /// The effects of a step, without timers and replies. The step's first message gets the id
+    /// `next`. `durable` is the last durable write: a message that is held on a later one shows its
+    /// ticket.
     pub fn effects(&self, effects: &[Effect<Node>], mut next: SendId, durable: Ticket) -> Vec<Item> {
         let describe = |effect: &Effect<Node>| match effect {
             Effect::Send { to, message, after } => {
@@ -213,6 +218,7 @@ impl Words {
     /// The `Debug` form, with names for the ids of members.
     fn named(&self, value: &dyn Debug) -> String {
         let text = format!("{value:?}");
+        // The `Debug` form of a member's id is `n` and the number.
         let rename = |piece: &str| {
             let word = piece.trim_end_matches([' ', ',']);
             let id = word.strip_prefix('n').and_then(|id| id.parse::<u64>().ok());
@@ -243,6 +249,8 @@ fn and_more(first: String, count: usize) -> String {
     if count > 1 { format!("{first} and {} more", count - 1) } else { first }
 }
 
+/// A range in short: `a` for one key, `a*` for a prefix, `a..` for all keys from one on, `a..b` for
+/// any other range, and `*` for all keys.
 fn keys(range: &KeyRange) -> String {
     let key = shorten(&range.key, KEY_CHARACTERS_MAX);
     match (&range.key[..], &range.end[..]) {
@@ -259,6 +267,7 @@ fn keys(range: &KeyRange) -> String {
 /// Such as `1 key` or `41,200 keys`.
 pub fn counted(count: u64, noun: &str) -> String {
     let mut digits = count.to_string();
+    // The commas are inserted from the right, so that the earlier positions stay valid.
     for end in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
         digits.insert(end, ',');
     }

@@ -1,8 +1,9 @@
-//! Finds the clients that use the source directly, in its metrics.
+//! Finds the clients that use the source directly, in its metrics. A switch looks for them first.
 //!
 //! etcd counts calls by the API version that their clients state, and this cluster states a version
-//! of its own. Open streams are only counted by method, so the feed's watch is subtracted. A client
-//! that is silent for two seconds and has no stream is not found.
+//! of its own. Open streams are only counted by method, so the caller subtracts the *feed*, the
+//! watch by which this cluster follows. A client that is silent for two seconds and has no stream
+//! is not found.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use synod_database::moving::MoveError;
 
 use super::connection::Dial;
 
-/// The streams for renewals are short, so most samples have none of this cluster's.
+/// How often the metrics are read. The least number of open streams counts: this cluster's own
+/// streams for renewals are short, so most samples have none of them.
 const SAMPLES: u32 = 5;
 const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
 /// The methods whose open streams are counted, and their positions.
@@ -32,6 +34,7 @@ struct Sample {
 }
 
 impl Sample {
+    /// `None` if the metrics count no calls.
     fn parse(metrics: &str, own_version: &str) -> Option<Sample> {
         let mut sample = Sample::default();
         for (series, value) in metrics.lines().filter_map(|line| line.rsplit_once(' ')) {
@@ -67,14 +70,19 @@ fn label_value<'l>(labels: &'l str, prefix: &str) -> Option<&'l str> {
 /// What one member has shown of other clients.
 #[derive(Debug, Default, PartialEq)]
 pub struct Traffic {
+    /// A sentence for the operator about each sign of other clients.
     pub lines: Vec<String>,
-    /// Its open watch streams, if other clients have ever had a stream.
+    /// Its open watch streams, which may include this cluster's. It is 0 if no other client has
+    /// ever had a stream there.
     pub doubtful_watches: i64,
+    /// Its open watch streams, whoever has opened them.
     pub all_watches: i64,
+    /// Whether its version of etcd leaves some open streams out of its metrics.
     pub misses_streams: bool,
 }
 
-/// A member that this one cannot reach may still have clients.
+/// Samples the metrics of one member. It is an error if they cannot be read, because a member that
+/// this one cannot reach may still have clients.
 pub async fn observe(member: &dyn Dial, own_version: &str) -> Result<Traffic, MoveError> {
     let name = member.name();
     let mut samples = Vec::new();
@@ -106,6 +114,7 @@ fn judge(name: &str, samples: &[Sample]) -> Traffic {
 
     let least_open = |stream: usize| samples.iter().map(|sample| sample.open[stream]).min().unwrap_or(0);
     let all_watches = least_open(WATCHES);
+    // Other clients cannot have more open streams than they have begun.
     let renewals = least_open(RENEWALS).min(last.begun_streams);
     if renewals > 0 {
         lines.push(format!("{name}: open streams that renew leases: {renewals}"));

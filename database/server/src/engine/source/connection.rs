@@ -86,7 +86,7 @@ impl fmt::Debug for FollowOptions {
     }
 }
 
-/// The fields of every call.
+/// The header fields that are added to every call.
 #[derive(Clone)]
 pub struct Fields {
     version: MetadataValue<Ascii>,
@@ -97,6 +97,7 @@ impl Interceptor for Fields {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let fields = request.metadata_mut();
         fields.insert("client-api-version", self.version.clone());
+        // With this, a member without a leader refuses the call at once.
         fields.insert("hasleader", MetadataValue::from_static("true"));
         if let Some(token) = &self.token {
             fields.insert("token", token.clone());
@@ -110,6 +111,7 @@ pub type Transport = InterceptedService<Channel, Fields>;
 /// A connection to a member that had a leader.
 pub struct Connection {
     pub member: Arc<dyn Dial>,
+    /// The member's status when the connection was opened.
     pub status: pb::FullStatusResponse,
     channel: Channel,
     fields: Fields,
@@ -166,7 +168,8 @@ impl Connection {
         Ok(InterceptedService::new(self.member.connect().await?, self.fields.clone()))
     }
 
-    /// Whether its answer to a request for progress comes after the events that it vouches for.
+    /// Whether the member's answer to a request for progress comes after the events that it vouches
+    /// for. In etcd before 3.4.31 and 3.5.13, it may overtake them.
     pub fn orders_progress(&self) -> bool {
         let numbers: Vec<u32> = self.status.version.split('.').map_while(|part| part.parse().ok()).collect();
         !matches!(numbers[..], [3, 4, ..31] | [3, 5, ..13])
@@ -180,14 +183,17 @@ impl Connection {
 /// The connection that most calls share, and the means to open others.
 pub struct Connections {
     pub options: FollowOptions,
+    /// The usual timeout of a call.
     pub patience: Duration,
     /// The API version that this cluster states, by which the source counts calls.
     pub version: String,
     /// The id that the source must have; 0 before the first copy.
     pub cluster_id: AtomicU64,
+    /// The password of the last successful login.
     accepted_password: Mutex<Option<String>>,
     shared: Mutex<Option<Arc<Connection>>>,
-    /// The end and the error of the last failed attempt. It is locked during an attempt.
+    /// When and why the last attempt to open the shared connection has failed. It is locked during
+    /// an attempt, so that concurrent callers share one.
     opening: tokio::sync::Mutex<Option<(Instant, MoveError)>>,
 }
 
@@ -205,7 +211,9 @@ impl Connections {
         }
     }
 
-    /// Opens a connection, if possible to the leader or if possible to a follower.
+    /// Opens a connection. It tries all members at once, and prefers the leader if `to_leader` is
+    /// set, and otherwise a follower. As a last resort it returns a member of another cluster,
+    /// which [`Connections::check`] reveals.
     pub async fn open(&self, to_leader: bool) -> Result<Arc<Connection>, MoveError> {
         let mut attempts = FuturesUnordered::new();
         for member in self.options.members.iter().cloned() {
@@ -220,6 +228,7 @@ impl Connections {
         }
 
         let mut deadline = Instant::now() + self.patience;
+        // The connection to use if no member with the preferred role answers.
         let mut best = None;
         let mut failures = Vec::new();
         let mut is_login_refused = false;
@@ -266,13 +275,14 @@ impl Connections {
         )))
     }
 
-    /// The shared connection, whatever its cluster.
+    /// The shared connection, whatever its cluster. It is opened if necessary.
     pub async fn any(&self) -> Result<Arc<Connection>, MoveError> {
         if let Some(connection) = self.current() {
             return Ok(connection);
         }
         let mut failure = self.opening.lock().await;
-        // Each login costs every member of the source a hash of the password.
+        // For this long, callers get the last error again. A wrong password waits longer, because
+        // each login costs every member of the source a hash of the password.
         let pause = |error: &MoveError| {
             let is_wrong_password = error.to_string().contains(errors::AUTH_FAILED.text);
             if is_wrong_password { self.patience } else { self.patience / 30 }
@@ -333,6 +343,7 @@ impl Connections {
         self.lock().clone()
     }
 
+    /// Makes the next call open a new shared connection, if that is still this one.
     pub fn forget(&self, connection: &Arc<Connection>) {
         self.lock().take_if(|shared| Arc::ptr_eq(shared, connection));
     }
@@ -342,7 +353,10 @@ impl Connections {
     }
 }
 
+/// Classifies the error of a call. The distinction that matters most is between `NotSent`, after
+/// which a change may be sent again, and `Unavailable`, after which it may still take effect.
 pub fn error_of(status: Status) -> MoveError {
+    // An error of the connection has causes, while one that the server has sent has only a message.
     let causes: Vec<_> = std::iter::successors(status.source(), |error| (*error).source()).collect();
     let text = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
     let is_any = |known: &[errors::ApiError]| known.iter().any(|error| error.text == text);

@@ -1,5 +1,9 @@
 //! The client of the cluster that this one follows during a [move](synod_database::moving). It
 //! decides nothing but which member to ask.
+//!
+//! [`Etcd`] implements the trait `Source` for both kinds of source: etcd in a live migration, and
+//! the primary of a standby. A primary has one further call, the *exchange*, which carries all
+//! requests that only a standby makes. The *patience* is the usual timeout of a call.
 
 mod clients;
 mod connection;
@@ -47,11 +51,12 @@ pub use self::watches::pass_on;
 use crate::api::errors;
 use crate::member_api::{LeaseTimeToLive, Read};
 
-/// The multiples of the usual patience for a client's request, and for a hash of the whole store or
-/// a page of history on a slow link.
+/// Multiples of the usual patience. `LONG` is for a client's request, and `VERY_LONG` for a hash of
+/// the whole store or a page of history on a slow link.
 const LONG: u32 = 3;
 const VERY_LONG: u32 = 200;
-/// On a slow link, this time between two transactions keeps their order well enough.
+/// The longest wait after each transaction in `execute_in_order`. On a slow link, this time between
+/// two transactions keeps their order well enough.
 const GAP_MAX: std::time::Duration = std::time::Duration::from_millis(2);
 
 /// Makes a call on a connection, by default the shared one, with a multiple of the usual patience.
@@ -71,19 +76,20 @@ macro_rules! call {
     }};
 }
 
-/// The source.
+/// The client of the source, also if that is a Synod.
 pub struct Etcd {
     connections: Connections,
-    /// Where snapshots are kept.
+    /// The directory into which the source's snapshots are downloaded.
     directory: PathBuf,
-    /// The watches of this cluster's leader.
+    /// The number of watches that this cluster's leader has at the source: 1 while the source
+    /// leads, and otherwise 0.
     own_watches: AtomicI64,
     /// Whether the copy has authentication enabled.
     is_guarded: AtomicBool,
     is_standby: AtomicBool,
     /// The id of the move; 0 until that has begun.
     move_id: AtomicU32,
-    /// The highest revision and term in its answers.
+    /// The highest revision and term in the source's answers.
     seen_revision: AtomicI64,
     seen_term: AtomicU64,
 }
@@ -106,6 +112,8 @@ impl Etcd {
         &self.connections.options
     }
 
+    /// Takes over a new state of the move. `is_guarded` says whether the copy has authentication
+    /// enabled.
     pub fn follow(&self, state: &MoveState, is_guarded: bool) {
         self.is_guarded.store(is_guarded, Ordering::Relaxed);
         if self.connections.cluster_id.swap(state.cluster_id, Ordering::Relaxed) != state.cluster_id {
@@ -128,6 +136,8 @@ impl Etcd {
         Exchange::of(self.move_id.load(Ordering::Relaxed))
     }
 
+    /// Makes an exchange with a primary. `patience` is a multiple of the usual one. The answer
+    /// comes with a header like those of etcd's responses.
     async fn exchange_at(
         &self,
         to: &Arc<Connection>,
@@ -158,6 +168,8 @@ impl Etcd {
         self.seen_term.load(Ordering::Relaxed)
     }
 
+    /// Notes the revision and the term of an answer, unless it is from another cluster. Returns the
+    /// revision.
     fn see(&self, header: Option<pb::ResponseHeader>) -> Revision {
         let pb::ResponseHeader { cluster_id, revision, raft_term, .. } = header.unwrap_or_default();
         if cluster_id == self.connections.cluster_id.load(Ordering::Relaxed) {
@@ -178,12 +190,14 @@ impl Etcd {
     }
 
     pub async fn txn(&self, request: &TxnRequest) -> Result<Read<TxnResponse>, MoveError> {
-        // etcd takes a transaction that only compares for serializable.
+        // etcd treats a transaction that only compares as serializable, so the member must be
+        // brought up to date first.
         let found =
             call!(self, &self.current_member().await?, LONG, KvClient.txn(convert::txn_request(request)))?;
         Ok(Read { revision: self.see(found.header), response: convert::txn_response(found) })
     }
 
+    /// The state of a lease, with its keys if `keys` is set; `None` if the lease has ended.
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<Option<LeaseTimeToLive>, MoveError> {
         let found = call!(self, LeaseClient.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys }))?;
         self.see(found.header);
@@ -202,6 +216,7 @@ impl Etcd {
         Ok(connection)
     }
 
+    /// Makes a linearizable read at the member of a connection, and returns its revision.
     async fn revision_at(&self, connection: &Arc<Connection>) -> Result<Revision, MoveError> {
         let header = if self.is_standby() {
             // A fenced primary refuses other linearizable reads.
@@ -211,7 +226,8 @@ impl Etcd {
             call!(self, connection, 1, KvClient.range(probe(0)))?.header
         };
         if header.is_some_and(|header| header.raft_term > connection.status.raft_term) {
-            // The next connection goes to the new leader.
+            // There was an election since the connection was opened. The next one goes to the new
+            // leader.
             self.connections.forget(connection);
         }
         Ok(self.see(header))
@@ -282,6 +298,7 @@ impl Source for Etcd {
 
     async fn is_compacted(&self, revision: Revision) -> Result<bool, MoveError> {
         match call!(self, KvClient.range(probe(revision))) {
+            // A revision in the future has this code too, so the text decides.
             Err(MoveError::Rejected(code, text)) if code == Code::OutOfRange as i32 => {
                 Ok(text == errors::COMPACTED.text)
             }
@@ -293,8 +310,13 @@ impl Source for Etcd {
         self.send(&self.connections.established()?, operation).await.map_err(as_store_error)
     }
 
-    /// etcd reorders the calls that it reads together. A read between two of them keeps them apart,
-    /// and needs no sync. It would overtake a group, so that waits for its first answer.
+    /// etcd reorders the calls that it reads together, so there is a wait after each *group*, a run
+    /// of equal transactions. The wait ends with the group's first answer, or after [`GAP_MAX`] for
+    /// each transaction in it.
+    ///
+    /// After a single transaction, the answer to a serializable read ends it too. That read keeps
+    /// two calls apart, and is quick because it needs no sync. It would overtake part of a larger
+    /// group, so it is not used there.
     async fn execute_in_order(&self, operations: &[Operation]) -> Vec<Result<Executed, MoveError>> {
         let to = match self.connections.established() {
             Ok(connection) => connection,
@@ -302,12 +324,15 @@ impl Source for Etcd {
         };
         let mut sent = FuturesOrdered::new();
         let mut results = Vec::new();
+        // No further group is sent after this time. The caller gets fewer results then.
         let deadline = tokio::time::Instant::now() + self.connections.patience / 30;
         let read = || async {
             call!(self, &to, 1, KvClient.range(pb::RangeRequest { serializable: true, ..probe(0) }))
         };
         let mut gap = std::pin::pin!(read());
         'sending: for group in operations.chunk_by(PartialEq::eq) {
+            // The number of transactions before this group, and so the position of its first
+            // result.
             let before = results.len() + sent.len();
             for operation in group {
                 sent.push_back(self.send(&to, operation));
@@ -327,6 +352,8 @@ impl Source for Etcd {
                     }
                     () = tokio::time::sleep_until(until) => break,
                 }
+                // A result has come. If it has failed or changed nothing, the comparisons of the
+                // later groups would fail too.
                 if !matches!(results.last(), Some(Ok(executed)) if executed.branch().is_some()) {
                     break 'sending;
                 }
@@ -389,7 +416,8 @@ impl Source for Etcd {
     }
 
     async fn hash(&self) -> Result<SourceHash, MoveError> {
-        // A member's writes wait while it hashes, and those of a follower delay no client of ours.
+        // A member's writes wait while it hashes. At a follower, that delays none of this cluster's
+        // requests, which go to the leader.
         let follower = &self.connections.open(false).await?;
         if self.is_standby() {
             let mut request = self.question();
@@ -402,17 +430,19 @@ impl Source for Etcd {
         let found =
             call!(self, follower, VERY_LONG, MaintenanceClient.hash_kv(pb::HashKvRequest { revision: 0 }))?;
         let pb::ResponseHeader { cluster_id, revision, .. } = found.header.unwrap_or_default();
+        // Older versions of etcd leave `hash_revision` out.
         let revision = if found.hash_revision > 0 { found.hash_revision } else { revision };
         Ok(SourceHash { cluster_id, hash: found.hash, revision, compacted: found.compact_revision.max(0) })
     }
 
     async fn users_version(&self) -> Result<Option<AuthVersion>, MoveError> {
         match call!(self, AuthClient.auth_status(pb::AuthStatusRequest {})) {
-            // etcd 3.4
+            // etcd 3.4 lacks this method, so its state is inferred from its list of users.
             Err(MoveError::Rejected(code, _)) if code == Code::Unimplemented as i32 => {
                 let users = call!(self, AuthClient.user_list(pb::AuthUserListRequest {}))?.users;
                 if !users.is_empty() && !self.is_guarded.load(Ordering::Relaxed) {
-                    // Only a login shows that authentication was enabled.
+                    // Only a login shows that authentication was enabled. An empty one fails in any
+                    // case, but with this error only if it is enabled.
                     let login = call!(self, AuthClient.authenticate(pb::AuthenticateRequest::default()));
                     let enabled =
                         login.is_err_and(|error| error.to_string().contains(errors::AUTH_FAILED.text));
@@ -447,7 +477,8 @@ impl Source for Etcd {
         } else {
             1
         };
-        // A primary that was restored has another id, and must learn of its standby all the same.
+        // A sign of life may go to any cluster at the address. A primary that was restored has
+        // another id, and must learn of its standby all the same.
         let to = if request.is_sign_of_life() {
             self.connections.any().await?
         } else {
@@ -469,7 +500,8 @@ impl Source for Etcd {
             named.iter().map(|member| clients::observe(&**member, &self.connections.version)).collect();
         let found = try_join_all(observations).await?;
         let own = self.own_watches.load(Ordering::Relaxed);
-        // The feed's watch may be one that is not counted.
+        // The number of this cluster's own watches in the metrics. A member that misses streams may
+        // have missed that one, so none is subtracted then.
         let counted = if found.iter().any(|traffic| traffic.misses_streams) { 0 } else { own };
         let watches: i64 = found.iter().map(|traffic| traffic.all_watches).sum();
         for (member, traffic) in named.iter().zip(found) {
@@ -484,8 +516,8 @@ impl Source for Etcd {
     }
 }
 
-/// Recognizes the refusals that callers act on. Clients see only their texts, so the numbers in
-/// the result mean nothing.
+/// Turns the source's refusals that callers act on into errors of the store. They are recognized by
+/// their texts, which have no numbers, so the numbers in the result mean nothing.
 fn as_store_error(error: MoveError) -> MoveError {
     let compacted = StoreError::Compacted { requested: 1, compacted: 1 };
     let text = error.to_string();
@@ -497,7 +529,8 @@ fn as_store_error(error: MoveError) -> MoveError {
     error
 }
 
-/// The cheapest read: a linearizable one, or one at an old revision.
+/// The cheapest read: a linearizable one if `revision` is 0, or else a serializable one at that
+/// revision.
 fn probe(revision: Revision) -> pb::RangeRequest {
     pb::RangeRequest {
         key: "\0".into(),

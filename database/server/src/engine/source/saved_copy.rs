@@ -1,4 +1,5 @@
-//! The last whole copy of a standby's member, while its store gets a new one.
+//! The file in which a member of a standby saves its last whole copy of the primary, while its
+//! store gets a new one.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,13 +19,15 @@ pub struct SavedFile {
     data_dir: PathBuf,
     files: SavedCopies,
     kept: Arc<Mutex<Kept>>,
-    /// The thread that writes holds it, also when nobody waits for that any more.
+    /// Locked while the file is written or removed. The writing thread owns the guard, so it stays
+    /// locked even if the caller stops waiting.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct Kept {
+    /// The revision of the newest file; `None` if there is no file.
     revision: Option<Revision>,
-    /// It serves reads, and is lost in a restart.
+    /// The view from which that file was written. It serves reads, and is lost in a restart.
     view: Option<Arc<StoreView>>,
 }
 
@@ -64,6 +67,7 @@ impl SavedCopy<<Engine as Kv>::Snapshot> for SavedFile {
     async fn save(&self, view: Arc<StoreView>) -> Result<(), MoveError> {
         let writing = Arc::clone(&self.writing).lock_owned().await;
         let revision = view.revision();
+        // `None` is less than any revision.
         if self.revision() >= Some(revision) {
             return Ok(());
         }

@@ -21,12 +21,12 @@ use tonic::metadata::MetadataMap;
 use super::connection::{Connection, Connections};
 use crate::engine::background;
 
-/// The pieces that wait for the disk. etcd's have 32 KiB.
+/// The most pieces of a download that wait for the disk. A piece from etcd has 32 KiB.
 const PIECES_MAX: usize = 16;
 /// The disk must have this much room beside the snapshot, for the member's own writes.
 pub(super) const SPARE_BYTES: u64 = 256 << 20;
 
-/// The pages of a snapshot.
+/// The changes in a snapshot, in pages, as the reading thread delivers them.
 pub struct History(mpsc::Receiver<Result<Vec<KeyChange>, RestoreError>>);
 
 impl Changes for History {
@@ -35,6 +35,8 @@ impl Changes for History {
     }
 }
 
+/// Downloads a snapshot into `directory`, and opens it. The bytes go through a channel to the
+/// thread that `read` starts, which writes them.
 pub async fn download(
     connections: &Connections,
     connection: Arc<Connection>,
@@ -63,6 +65,7 @@ pub async fn download(
         connections.answer(&connection, patience, stream.message()).await.map_err(explain)?
     {
         bytes += piece.blob.len() as u64;
+        // The thread has failed, and `opened` has its error.
         if pieces.send(piece.blob).await.is_err() {
             break;
         }
@@ -76,7 +79,8 @@ pub async fn download(
     Ok(Snapshot { bytes, ..opened.await? })
 }
 
-/// Starts a thread that opens a snapshot, and then reads its pages.
+/// Starts a thread that opens a snapshot, and then reads its pages. The outer error says that the
+/// thread could not start. The future resolves when the snapshot is open.
 pub(super) fn read(
     open: impl FnOnce() -> Result<Download, RestoreError> + Send + 'static,
 ) -> Result<impl Future<Output = Result<Snapshot<History>, MoveError>>, MoveError> {
@@ -105,17 +109,20 @@ pub(super) fn read(
     Ok(async { head.await.map_err(|_| thread_failed())?.map_err(error_of) })
 }
 
-/// What a member of 0.1.4 names in the status OK.
+/// The data that a damaged source has left out of its snapshot. A member of 0.1.4 ends such a
+/// stream with the status OK, and names the data in that status's message.
 fn left_out_of(trailers: Option<MetadataMap>) -> LeftOut {
     let message = trailers.as_ref().and_then(|trailers| trailers.get("grpc-message"));
     message.map(|text| LeftOut::of_lines(&percent_decode(text.as_encoded_bytes()))).unwrap_or_default()
 }
 
+/// Rewords an error by which the source says that its snapshot is incomplete.
 fn explain(error: MoveError) -> MoveError {
     LeftOut::of_error(&error.to_string()).map_or(error, |left_out| lacks_keys(&left_out))
 }
 
-/// A copy without these keys would say that they do not exist.
+/// The refusal of an incomplete snapshot. A copy without these keys would say that they do not
+/// exist.
 fn lacks_keys(left_out: &LeftOut) -> MoveError {
     MoveError::Obstacle(format!(
         "the source is damaged, and its snapshot lacks {}. A copy can begin when they are repaired or given up there",

@@ -21,12 +21,14 @@ pub struct FileSpool {
     queue: Mutex<Queue>,
 }
 
+/// The records in the file that were not taken yet. Each push appends one record.
 #[derive(Default)]
 struct Queue {
     /// The offset of the first record that waits.
     start: u64,
     /// The lengths of the records that wait.
     lengths: VecDeque<usize>,
+    /// Whether the last pop has left no record.
     is_drained: bool,
 }
 
@@ -92,7 +94,8 @@ fn read_records(file: &File, start: u64, length: usize) -> io::Result<Vec<KeyCha
     Ok(changes)
 }
 
-/// The error is not transient, because no record may follow one that is incomplete.
+/// Makes an error of the file an obstacle, not a transient failure, because no record may follow
+/// one that is incomplete.
 fn failed(error: io::Error) -> MoveError {
     MoveError::Obstacle(format!(
         "the leader cannot keep the source's revisions in its data directory: {error}"

@@ -1,4 +1,5 @@
-//! Watches at the source: the one of the feed, and those of clients while there is no copy.
+//! Watches at the source. The *feed* is the watch of all keys by which this cluster's leader
+//! follows the source. The watches of clients are passed on to the source while there is no copy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +20,7 @@ use super::convert;
 use super::counting::Counting;
 use crate::member_api::{WatchControl, WatchControls, WatchEnd, WatchOutput, WatchStream};
 
-/// The source's responses with events that wait for a client. Each may have 1,000 revisions.
+/// The most responses with events that wait for a client. Each may have 1,000 revisions.
 const UNTAKEN_MAX: usize = 2;
 /// A client that has more requests waiting for the source loses its stream.
 const CONTROLS_MAX: usize = 4_096;
@@ -29,14 +30,16 @@ pub struct Feed {
     responses: Streaming<pb::WatchResponse>,
     /// The beginning of a revision whose end is in the next fragment.
     incomplete: Vec<KeyChange>,
+    /// The bytes that have arrived, including those of a response that is not complete yet.
     received: Arc<AtomicU64>,
     /// The connection stays open for as long as the stream of requests does.
     _requests: mpsc::Sender<pb::WatchRequest>,
 }
 
 impl Feed {
-    /// Do not ask etcd for `fragment`s. It measures a fragment again for each event that it adds,
-    /// so that one large deletion takes it more than ten seconds.
+    /// Starts the watch. `fragment` lets the source split large responses. Do not ask etcd for
+    /// that: it measures a fragment again for each event that it adds, so that one large deletion
+    /// takes it more than ten seconds.
     pub async fn open(
         transport: Transport,
         start_revision: Revision,
@@ -97,12 +100,14 @@ impl Changes for Feed {
     }
 }
 
+/// Passes a client's requests on to its stream at the source.
 struct Controls {
     requests: mpsc::Sender<pb::WatchRequest>,
+    /// A permit for each further response with events that may wait for the client.
     room: Arc<Semaphore>,
 }
 
-/// At the source each id is one higher, because 0 would let it choose.
+/// At the source the id of each watch is one higher, because the id 0 asks etcd to choose one.
 impl WatchControls for Controls {
     fn ask(&mut self, control: WatchControl) -> bool {
         let union = match control {
@@ -139,7 +144,9 @@ impl WatchControls for Controls {
     }
 }
 
-/// A client's stream at the source. It ends with the future, and then the client resumes it.
+/// Opens a stream at the source for a client's watches. The caller must run the future, which
+/// relays the responses, and whose result means nothing. The stream ends with the future, and the
+/// client then resumes its watches.
 pub fn pass_on(
     connection: impl Future<Output = Result<Arc<Connection>, MoveError>>,
 ) -> (WatchStream, impl Future<Output = Option<()>>) {
@@ -172,7 +179,9 @@ pub fn pass_on(
     (WatchStream { controls, outputs }, task)
 }
 
-/// `None` if the source has refused a watch. The member has checked it, so its own login has ended.
+/// Converts a response of the source. `None` if the source has refused a watch, which ends the
+/// stream. This member has already checked the client's watch, so a refusal means that its own
+/// login at the source has ended.
 fn output_of(response: pb::WatchResponse) -> Option<WatchOutput> {
     let id = response.watch_id - 1;
     let revision = convert::revision(response.header);
@@ -183,6 +192,7 @@ fn output_of(response: pb::WatchResponse) -> Option<WatchOutput> {
         (_, true, compacted) => {
             WatchOutput::Canceled { id, revision, reason: WatchEnd::Compacted(compacted) }
         }
+        // The progress of the whole stream comes with a negative id.
         _ if response.events.is_empty() => WatchOutput::Progress { id: (id >= 0).then_some(id), revision },
         _ => WatchOutput::Events {
             id,

@@ -1,8 +1,10 @@
 //! Admits peers by the verdicts of the [guard](synod_database::guard).
 //!
-//! After the greetings a member sends its peers its progress and its standing four times a second,
-//! if they have changed, and records theirs: this shows a copy that was taken while a member ran,
-//! and the end of a recovery.
+//! A link begins with a *greeting* from each side, from which the guard learns whether one of them
+//! has lost data. After that, a member sends its peers its *progress* (its life and the length of
+//! its log) and its *standing* (whether it has all its data) four times a second, if they have
+//! changed. It also records theirs. This reveals a start on a copy of a directory that was taken
+//! while its member ran, and the end of a recovery.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +21,8 @@ use crate::engine::handle::MemberHandle;
 use crate::engine::state::retries::Work;
 use crate::engine::state::{Shared, recovery};
 
-/// The first byte of a frame with a [`Sighting`]. Those of the database begin with their version.
+/// The first byte of a frame with a [`Sighting`]. The node's messages begin with their version,
+/// which is a small number.
 const PROGRESS_FRAME: u8 = 0xff;
 /// How often progress is sent to the peers and noted for the next start.
 const NOTE_PROGRESS_EVERY: Duration = Duration::from_millis(250);
@@ -43,7 +46,7 @@ impl Admission {
         let peer = NodeId(peer);
         let mut bytes = frame.slice(1..);
         if let Some(sighting) = Sighting::decode(&mut bytes) {
-            // Versions that cannot recover send none.
+            // Versions that cannot recover send no standing.
             let standing = Standing::decode(&mut bytes);
             self.shared.lives.record().guard.advance(peer, sighting, standing.as_ref());
             self.shared.recovery.hear(peer, standing);
@@ -51,12 +54,15 @@ impl Admission {
         true
     }
 
-    /// Handles the report of a peer without greetings that it knows another directory.
+    /// Handles a peer's claim that it knows this member with another data directory. Only a peer of
+    /// an older version, which has no greetings, reports it in this way.
     pub fn disowned_by(&self, peer: u64) {
         let situation = self.shared.situation();
         let verdict = {
             let guard = &mut self.shared.lives.record().guard;
-            // Such a peer knows no incarnations, and admits the member when it has been upgraded.
+            // The claim is news only if this member is sound and has never recovered, which is
+            // incarnation 0. Such a peer knows nothing of recoveries, so it refuses a recovered
+            // member until it has been upgraded.
             let standing = guard.standing(&situation);
             let is_news = standing.condition == Condition::Sound && standing.incarnation.0 == 0;
             if !is_news {
@@ -121,6 +127,7 @@ fn describe_loss(peer: &str, loss: Mismatch) -> String {
     }
 }
 
+/// Saves the life in which a peer was last seen, by which an older copy of it is recognized.
 fn save_life_of(shared: &Shared, peer: NodeId) {
     if let Err(error) = shared.lives.save_life_of(peer) {
         tracing::warn!(%error, "cannot save the lives of the members: after a crash an older copy of one may be admitted");
@@ -140,6 +147,8 @@ impl Greeter for Admission {
         let peer = NodeId(id);
         let Shared { members, lives, recovery, .. } = &*self.shared;
         let greeting = Greeting::decode(&mut greeting).ok_or("its greeting is of an unknown version")?;
+        // A peer that is unknown here may bring a newer roster, its list of members, that includes
+        // it.
         let is_member = members.with_peers(|peers| peers.members().contains_key(&peer));
         if !is_member && !members.learn(greeting.roster.clone()) {
             // The transport refuses it as unknown.
@@ -167,9 +176,11 @@ impl Greeter for Admission {
 /// stops.
 pub async fn note_progress(handle: MemberHandle) {
     let shared = &handle.shared;
+    // The last frame that was sent, and the progress that was last given to the disk.
     let mut sent = Bytes::new();
     let mut noted = None;
     let mut has_failed = false;
+    // The files are written on another thread, so that a slow disk delays no frame.
     let mut saving: Option<tokio::task::JoinHandle<std::io::Result<()>>> = None;
     loop {
         crate::ticks::next(NOTE_PROGRESS_EVERY).await;
@@ -196,6 +207,7 @@ pub async fn note_progress(handle: MemberHandle) {
         if let Some(saved) = saving.take_if(|saving| saving.is_finished())
             && let Ok(Err(error)) = saved.await
         {
+            // This makes the same progress be saved again.
             noted = None;
             if !has_failed {
                 has_failed = true;

@@ -22,7 +22,7 @@ pub enum AutoCompaction {
     Revisions(u64),
 }
 
-/// How often [`AutoCompaction::Periodic`] records the newest revision.
+/// How many times between two compactions [`AutoCompaction::Periodic`] records the newest revision.
 const RECORDS_PER_PERIOD: u32 = 10;
 /// It does not record more often than this, however short its period is.
 const RECORD_EVERY_MIN: Duration = Duration::from_millis(100);
@@ -53,6 +53,7 @@ pub async fn auto_compact(handle: MemberHandle, mode: AutoCompaction) {
             }
             AutoCompaction::Periodic(period) => schedule.target(period, now, revision),
         };
+        // A cluster that follows another one gets its compactions from there.
         let leads = handle.leads() && handle.shared.moving.state.borrow().takes_changes();
         if leads && target > handle.shared.store.compacted() {
             let result = handle.propose(Operation::Compact { revision: target }).await;

@@ -31,7 +31,8 @@ pub async fn run(handle: MemberHandle, mode: RevisionTimes, is_founding: bool) {
     loop {
         let deadline = keeper.deadline().expect("all proposals of the last round have ended");
         sleep_until(began + deadline.since_start()).await;
-        // A silence counts from when the member has seen the report, also if nobody asks for it.
+        // The silence of a backup's writer counts from when this member first saw its report. This
+        // call notes new reports, also if no client asks about the writers.
         handle.shared.review_writers();
 
         let round = review(&handle, &mut keeper, Mono::from_start(began.elapsed()));

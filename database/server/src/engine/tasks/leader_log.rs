@@ -16,6 +16,7 @@ const LEADERLESS_MIN: Duration = Duration::from_secs(1);
 pub async fn run(handle: MemberHandle) {
     let mut leaders = handle.shared.leader.subscribe();
     let describe = |id| handle.shared.members.state().describe(&handle.config, id);
+    // The leader that was logged last.
     let mut last = None;
     loop {
         let began = Instant::now();

@@ -32,8 +32,11 @@ enum Ended {
     Conversion { has_succeeded: bool },
 }
 
-/// The member's task, which runs until it stops. Call this before the member serves clients: the
-/// maintenance begins with the store as the start has found it.
+/// The member's task, which runs until it stops. `convert_after` is the wait before the store is
+/// converted to its newest format, if that is due.
+///
+/// Call this before the member serves clients. It is not `async`, so that the maintenance begins
+/// with the store as the start has found it.
 pub fn run(handle: MemberHandle, convert_after: Option<Duration>) -> impl Future<Output = ()> {
     let mut config = MaintenanceConfig::default();
     config.is_upgraded = handle.shared.lives.record().is_upgraded;
@@ -56,8 +59,10 @@ async fn drive(handle: MemberHandle, mut maintenance: Maintenance) {
     let mut leaders = shared.leader.subscribe();
     let mut disk = shared.store.space.disk.subscribe();
 
+    // The facts whose alarms were logged last.
     let mut logged = Arc::<Facts>::default();
-    // The refused clients wait for as long as the alarm is being raised.
+    // Clients that have found the store full. They are answered when their senders are dropped from
+    // this list, after the alarm is raised.
     let mut refused = Vec::new();
     let mut under_way: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
     loop {
@@ -122,6 +127,7 @@ async fn request(handle: &MemberHandle, purpose: Purpose, command: Command) -> E
     Ended::Request { purpose, has_succeeded: result.is_ok() }
 }
 
+/// Hashes the store for a comparison of replicas. `None` if that has failed.
 async fn hash(handle: &MemberHandle, job: HashJob) -> Option<Hashes> {
     let view = handle.shared.view().ok()?;
     background::run("synod-compare", move || job.run(&*view)).await.ok()??

@@ -26,9 +26,11 @@ pub async fn run(handle: MemberHandle) {
     let mut changes = members.state.subscribe();
     let mut reported = members.removal_reported.subscribe();
 
+    // The members that this task has saved last.
     let mut saved = None;
     let mut has_failed = false;
-    // After a crash the store may be behind the directory.
+    // The log index of the members in the directory. After a crash the store may be behind it, and
+    // the older lists that it applies again must not be saved.
     let known = Membership::read(&handle.config.data_dir).ok().flatten().map_or(0, |known| known.index);
     let mut last_state = members.state();
     loop {
@@ -49,9 +51,11 @@ pub async fn run(handle: MemberHandle) {
         let mut membership = handle.describe_members();
         if is_removed {
             membership.members.retain(|member| member.id != me.0);
+            // The index 0 stands for the first members, which are not saved here.
             membership.index = membership.index.max(1);
         }
-        // A restart must not forget a removed member, or this one, while a majority may need it.
+        // While consensus still has a member that the list has dropped, a majority may need it. So
+        // the list is not saved yet, or a restart would forget that member, which may be this one.
         let is_newer = is_removed || (membership.index >= known && !state.has_leaving());
         let is_due = membership.index > 0 && is_newer && saved.as_ref() != Some(&membership);
         let result = if is_due { save(&handle, membership.clone()).await } else { Ok(()) };

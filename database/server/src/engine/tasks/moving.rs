@@ -9,6 +9,7 @@ use synod_database::moving::{self, FENCED};
 use crate::engine::handle::{MemberHandle, MoveHost};
 use crate::metrics::signed;
 
+/// How often the member measures how far one cluster is behind the other.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
 
 /// The member's task. It sleeps in a cluster that is not moving.
@@ -31,6 +32,7 @@ async fn report_fences(handle: &MemberHandle) {
     }
 }
 
+/// Does this member's work in a move, from its beginning on.
 async fn take_part(handle: &MemberHandle) {
     let moving = &handle.shared.moving;
     if !moving.is_active() {
@@ -39,7 +41,8 @@ async fn take_part(handle: &MemberHandle) {
 
     let measure = async {
         if moving.source.options().members.is_empty() {
-            // As the leader it would stop all others. But the rest of the log may finish the move.
+            // This member lacks --follow, so as the leader it would hold up all others, and it must
+            // stop. It catches up first, because the rest of the log may finish the move.
             handle.shared.freshness.first_confirmation().await;
             if moving.is_active() {
                 let reason = "the cluster follows another one: start this member with --follow";
@@ -51,6 +54,7 @@ async fn take_part(handle: &MemberHandle) {
             tokio::time::sleep(MEASURE_EVERY).await;
         }
     };
+    // Only `report` ever ends, when the move is finished or the member has failed.
     tokio::select! {
         biased;
         () = report(handle) => {}
@@ -60,16 +64,20 @@ async fn take_part(handle: &MemberHandle) {
     }
 
     handle.shared.metrics.move_lag.set(0);
+    // The leader of a former standby still has work: it fences its old primary, should that return,
+    // and shows it that this cluster leads.
     if moving.source.is_standby() && !moving.source.options().members.is_empty() {
         Box::pin(lead(handle)).await;
     }
 }
 
+/// At a standby, keeps the last whole copy in a file while the store gets a new one.
 async fn tend_saved_copy(handle: &MemberHandle) {
     let _ = handle.shared.moving.state.subscribe().wait_for(|state| state.is_standby).await;
     Box::pin(moving::tend_saved_copy(&MoveHost(handle))).await;
 }
 
+/// Does the leader's work whenever this member leads. It never returns.
 async fn lead(handle: &MemberHandle) {
     let host = MoveHost(handle);
     let me = Some(handle.config.member_id);
@@ -78,7 +86,8 @@ async fn lead(handle: &MemberHandle) {
         let _ = leaders.wait_for(|leader| *leader == me).await;
         tokio::select! {
             biased;
-            // Another member may have led in between.
+            // The work begins anew even if this member leads again, since another may have led in
+            // between.
             _ = leaders.changed() => {}
             () = moving::lead(&host) => std::future::pending().await,
         }
@@ -112,6 +121,8 @@ async fn report(handle: &MemberHandle) {
         }
 
         before = state;
+        // A new cluster is at revision 1. A higher one before the move has begun is a client's
+        // change.
         let has_own_keys = progress.wait_for(|now| now.state.phase == Phase::Idle && now.revision > 1);
         tokio::select! {
             _ = states.changed() => {}

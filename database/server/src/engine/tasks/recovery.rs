@@ -18,6 +18,7 @@ const ADVICE_SETTLES_IN: Duration = Duration::from_secs(3);
 pub async fn run(handle: MemberHandle) {
     let shared = &handle.shared;
     let mut leaders = shared.leader.subscribe();
+    // The present advice, since when it has been the same, and whether it is in the log.
     let mut advised = None;
     let mut advised_since = Instant::now();
     let mut is_logged = false;
@@ -26,6 +27,7 @@ pub async fn run(handle: MemberHandle) {
     }
     loop {
         shared.metrics.is_recovering.set(shared.recovery.is_recovering().into());
+        // There is advice only without a leader, so a sound member sleeps while it has one.
         if advised.is_none() && !shared.recovery.is_recovering() {
             let _ = leaders.wait_for(Option::is_none).await;
         }
@@ -58,6 +60,7 @@ pub async fn run(handle: MemberHandle) {
     }
 }
 
+/// Ends the recovery of this member, which has caught up with the entry `barrier`.
 async fn finish(shared: Arc<Shared>, barrier: Index) {
     shared.lives.record().guard.reinstate(barrier);
     let saving = Arc::clone(&shared);

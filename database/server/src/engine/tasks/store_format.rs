@@ -10,22 +10,26 @@ use crate::engine::options::StoreFormat;
 use crate::engine::state::Shared;
 use crate::engine::state::retries::Work;
 
-/// The time in which an upgrade can be taken back.
+/// The wait before a conversion. Until then an upgrade can be taken back, because older versions
+/// can still open the store.
 pub const CONVERT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often the end of a conversion is looked for.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 
-/// Gives a store that `is_new` its format. Returns the wait before a conversion, if one is due.
+/// Gives a store that `is_new` its format. Returns the wait before a conversion, or `None` if there
+/// is to be none.
 pub fn at_start(views: &FjallViews, format: StoreFormat, is_new: bool) -> Option<Duration> {
+    // The second value says whether the store has format 4, at least in part.
     match (format, views.separates_values()) {
-        // A restart has interrupted it. The engine goes on by itself, and its end is logged.
+        // A restart has interrupted a conversion. The engine goes on by itself, but `convert` has
+        // to run again to log its end.
         (_, true) if views.is_converting() => Some(Duration::ZERO),
         (StoreFormat::Kept, true) => {
             tracing::warn!("--store-format=3 has no effect, because the store already has format 4");
             None
         }
         (StoreFormat::Kept, false) | (_, true) => None,
-        // After a failure it is tried again as a conversion, which reports the cause.
+        // If this fails, it is tried again as a conversion, which reports the cause.
         _ if is_new => match views.separate_values() {
             Ok(()) => None,
             Err(_) => Some(Duration::ZERO),

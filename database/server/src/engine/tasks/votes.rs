@@ -18,6 +18,7 @@ pub(crate) fn report(handle: &MemberHandle, before: &MembersState, now: &Members
     metrics.observers.set(observers.len() as i64);
     metrics.votes_moved.inc_by(before.observers().intersection(&voters).count() as u64);
 
+    // The voters that have become observers, and the observers that have become voters.
     let givers = &observers & &before.voters(config);
     let takers = &before.observers() & &voters;
     let describe = |ids: &BTreeSet<NodeId>| {
