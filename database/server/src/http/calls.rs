@@ -1,5 +1,12 @@
 //! The open calls of one HTTP/2 connection: the handling of its events, and flow control towards a
 //! client that reads slowly.
+//!
+//! The connection's task (`http2.rs`) owns the socket and the protocol's state, which each method
+//! here gets as `http`. It passes the client's events to [`Calls::handle_event`]. Whatever a call
+//! waits for is a future in `pending`, whose result comes back to [`Calls::handle_completed`].
+//!
+//! Received bytes count against the client's window until they are *released*. A member *sheds* its
+//! clients while it is stalled: it ends their calls, and makes them connect to another member.
 
 mod deadlines;
 mod pending;
@@ -44,18 +51,23 @@ const SHED_GRACE: Duration = Duration::from_millis(500);
 /// The calls of a connection, without its socket.
 pub(super) struct Calls<B: MemberApi> {
     pub dispatch: Arc<Dispatch<B>>,
+    /// Whether this listener takes gRPC calls.
     pub serves_grpc: bool,
     /// Answers requests without gRPC.
     pub responder: Option<Responder>,
+    /// The open gRPC calls.
     pub open: BTreeMap<StreamId, Call<B>>,
     /// Requests without gRPC.
     pub plain: BTreeMap<StreamId, PlainRequest>,
     pub pending: FuturesUnordered<Pending>,
-    /// Streams of which the client has too much to read, and where their next output comes from.
+    /// The streams on which too much waits for the client to read it. Each has the future of its
+    /// next output, if there is one, which is not polled until [`Calls::resume`].
     pub blocked: BTreeMap<StreamId, Option<Pending>>,
+    /// A cache of encoded events, which several watches of this connection may share.
     pub encoded: Encoded,
     /// Empty between uses; kept for its allocation.
     pub scratch: BytesMut,
+    /// Whether `pending` has the timer for the progress notifications of watches.
     pub has_progress_timer: bool,
     pub deadline_timer: DeadlineTimer,
     /// Bytes of all requests in [`CallState::Receiving`].
@@ -69,12 +81,13 @@ pub(super) struct Calls<B: MemberApi> {
 }
 
 pub(super) struct Call<B: MemberApi> {
+    /// The call's method, deadline and measurements.
     pub rpc: ActiveRpc,
     pub state: CallState<B>,
 }
 
 pub(super) enum CallState<B: MemberApi> {
-    /// It requires a leader, and the member has not joined its cluster yet.
+    /// The call requires a leader, and waits because the member has not caught up since its start.
     Early(Box<EarlyCall>),
     /// The only request message is arriving.
     Receiving(PartialRequest),
@@ -89,10 +102,12 @@ pub(super) enum CallState<B: MemberApi> {
         /// The rest of the announced length.
         bytes_left: usize,
     },
+    /// A task of its own reads a range, whose response is a stream of messages.
     StreamingRange {
         _task: AbortOnDrop,
     },
     SendingSnapshot,
+    /// A recording of the member's steps is being sent.
     Recording,
     /// The user of the call is not known yet.
     Identifying(StreamingCall),
@@ -100,6 +115,7 @@ pub(super) enum CallState<B: MemberApi> {
     InLine {
         _client: oneshot::Sender<()>,
     },
+    /// A task of its own reports the leaders of an election of etcd's API.
     Observing {
         requires_leader: bool,
         _task: AbortOnDrop,
@@ -112,9 +128,10 @@ pub(super) enum CallState<B: MemberApi> {
     LeaseKeepAlive {
         inbound: Inbound,
         requires_leader: bool,
-        /// They are kept even without authentication, which may be enabled later.
+        /// The call's credentials. They are kept even without authentication, which may be enabled
+        /// later.
         credentials: Credentials,
-        /// A renewal is under way: they are answered one by one.
+        /// Whether a renewal is under way. Renewals are answered one by one.
         is_busy: bool,
     },
     HealthWatch {
@@ -137,21 +154,24 @@ pub(super) enum StreamingCall {
     Watch {
         inbound: Inbound,
         requires_leader: bool,
-        /// It is checked again for each watch.
+        /// The client's token, which is checked again for each watch.
         token: Option<Bytes>,
     },
-    /// With the value of the header `lost-shards`, if there is one.
+    /// A snapshot, with the value of the header `lost-shards` if there is one. That names the
+    /// shards to leave out.
     Snapshot(SnapshotFormat, Option<Bytes>),
     Observe {
         request: Bytes,
         requires_leader: bool,
     },
+    /// This and `Range` have the encoded request.
     Record(Bytes),
     Range(Bytes),
 }
 
 impl<B: MemberApi> Call<B> {
-    /// Whether a shutdown ends it. All others still get their response.
+    /// Whether the call ends at once when the member stops or sheds its clients. All other calls
+    /// still get their response.
     fn ends_at_shutdown(&self) -> bool {
         matches!(
             self.state,
@@ -224,11 +244,11 @@ impl<B: MemberApi> Calls<B> {
             }
             Event::Reset { stream, .. } => {
                 self.remove(stream);
-                // Ends its response, if it has one.
+                // This also ends the response of a request without gRPC.
                 self.plain.remove(&stream);
                 self.blocked.remove(&stream);
             }
-            // Only clients get these, or nothing waits for them.
+            // Only a client gets the first two, and nothing here waits for the others.
             Event::Response { .. } | Event::End { .. } | Event::Pong(_) | Event::GoAway { .. } => {}
         }
     }
@@ -278,8 +298,9 @@ impl<B: MemberApi> Calls<B> {
         }
     }
 
-    /// Tells the watchers of health, and sends a client away that needs service. Tools that only
-    /// look at the member stay.
+    /// Handles the beginning or the end of shedding. It tells the watchers of health, and sends the
+    /// client away if that has made calls that need a sound member. Tools that only look at the
+    /// member stay.
     fn follow_shedding(&mut self, http: &mut Connection) {
         let Edge { metrics, signals, .. } = &*self.dispatch.edge;
         self.pending.push(Pending::other(metrics.health.shedding_changed().map(|()| Completed::Shedding)));
@@ -310,6 +331,7 @@ impl<B: MemberApi> Calls<B> {
         Status::unavailable(format!("synod: {}", self.dispatch.edge.metrics.health.shedding_reason()))
     }
 
+    /// Handles the head of a new request.
     fn start(&mut self, http: &mut Connection, stream: StreamId, request: Request) {
         if !request.is_grpc {
             return self.start_plain(http, stream, request);
@@ -352,13 +374,15 @@ impl<B: MemberApi> Calls<B> {
         self.insert(stream, rpc, CallState::Early(Box::new(call)));
     }
 
-    /// Does nothing if the call has ended meanwhile.
+    /// Admits a call that has waited for the member to catch up, and hands it the data that has
+    /// arrived. It does nothing if the call has ended meanwhile.
     fn admit_early(&mut self, http: &mut Connection, stream: StreamId) {
         let Some(Call { rpc, state: CallState::Early(call) }) = self.remove(stream) else { return };
         self.admit(http, stream, rpc, &call.request, call.encoding);
         self.receive(http, stream, call.data.freeze(), call.ended);
     }
 
+    /// Checks whether the member takes a call, and gives the call its first state.
     fn admit(
         &mut self,
         http: &mut Connection,
@@ -368,8 +392,8 @@ impl<B: MemberApi> Calls<B> {
         encoding: Encoding,
     ) {
         let method = rpc.method;
-        // As in etcd, a single request is read before it is refused. An earlier response has to
-        // reset the stream, and some clients then lose the response.
+        // As in etcd, a call with a single request message is refused only after that has arrived.
+        // An earlier response has to reset the stream, and some clients then lose the response.
         let refusal = match self.dispatch.admit(method, request) {
             Err(status) if method.kind() == Kind::BidiStream => {
                 return self.reject(http, stream, rpc, &status);
@@ -469,7 +493,7 @@ impl<B: MemberApi> Calls<B> {
         self.open.insert(stream, Call { rpc, state });
     }
 
-    /// Every call leaves through here.
+    /// Removes a call without sending anything. Every call leaves through here.
     pub fn remove(&mut self, stream: StreamId) -> Option<Call<B>> {
         let call = self.open.remove(&stream)?;
         self.blocked.remove(&stream);
@@ -485,7 +509,7 @@ impl<B: MemberApi> Calls<B> {
         }
     }
 
-    /// Ends a call that no service has got.
+    /// Ends a call that has not reached its service, and so has to be accounted for here.
     fn reject(&self, http: &mut Connection, stream: StreamId, rpc: ActiveRpc, status: &Status) {
         self.dispatch.reject(rpc.method, status);
         end(http, stream, rpc, status);
@@ -530,7 +554,7 @@ fn send_message(http: &mut Connection, stream: StreamId, message: &impl Message)
     http.message(stream, |out| message.encode(out).expect("the buffer grows"))
 }
 
-/// Ends a call that was counted.
+/// Ends a call that is counted in the metrics, but is not in `open`.
 fn end(http: &mut Connection, stream: StreamId, mut rpc: ActiveRpc, status: &Status) {
     if let Some(entry) = rpc.entry.take() {
         entry.end_sized(if status.code() == Code::Ok { Ok(0) } else { Err(status) });
@@ -540,6 +564,7 @@ fn end(http: &mut Connection, stream: StreamId, mut rpc: ActiveRpc, status: &Sta
     rpc.end(code);
 }
 
+/// Refuses a request before it is counted as a call.
 fn send_status(http: &mut Connection, stream: StreamId, status: &Status) {
     http.finish(stream, i32::from(status.code()) as u32, status.message());
 }

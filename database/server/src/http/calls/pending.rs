@@ -22,7 +22,7 @@ use crate::member_api::{Pieces, RequestError, WatchOutput};
 pub enum Pending {
     /// The response to a call, or to one message of a LeaseKeepAlive stream.
     Response(StreamId, ResponseFuture),
-    /// The next output of a watch stream. The receiver is gone once it has completed.
+    /// The next output of a watch stream. The receiver moves into the result, and leaves `None`.
     WatchOutput(StreamId, Option<mpsc::UnboundedReceiver<WatchOutput>>),
     Other(BoxFuture<'static, Completed>),
 }
@@ -30,25 +30,28 @@ pub enum Pending {
 /// The result of a [`Pending`]. Receivers are returned, to wait for what comes next.
 pub enum Completed {
     Response(StreamId, Result<Bytes, Status>),
+    /// The response to a large range, which may come in pieces.
     Range(StreamId, Result<RangeMessage, Status>),
     /// A response without gRPC, with a receiver that resolves when its request is dropped.
     PlainHead(StreamId, Box<Response<Body>>, oneshot::Receiver<()>),
-    /// The next data of its body.
+    /// The next data of such a response, with the rest of its body and that receiver.
     PlainData(StreamId, Bytes, Body, oneshot::Receiver<()>),
+    /// Such a response is complete, or its request was dropped.
     PlainEnd(StreamId),
     /// A call has waited for the member to join its cluster, with or without success.
     JoinWait(StreamId),
+    /// The user of a streaming call was identified.
     Caller(StreamId, Result<Caller, Status>),
-    /// `None` when the member stops.
+    /// The next output of a watch stream; `None` when the member has ended the stream.
     WatchOutput(StreamId, Option<WatchOutput>, mpsc::UnboundedReceiver<WatchOutput>),
-    /// `None` after the last piece.
+    /// The next piece of a response; `None` after the last one.
     Piece(StreamId, Option<Result<Bytes, RequestError>>, Pieces),
     Shutdown,
     /// [`Signals::leaderless`](crate::api::Signals::leaderless) has changed.
     Leaderless(watch::Receiver<bool>),
     /// The member has begun or ceased to send its clients away.
     Shedding,
-    /// The calls that were under way then have had their time.
+    /// The calls that were under way when the client was sent away have had their time to finish.
     Shed,
     /// Idle watches are due for a progress notification.
     ProgressTimer,

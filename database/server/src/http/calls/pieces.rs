@@ -1,6 +1,6 @@
-//! Responses that are sent in pieces: a large range is one message, a snapshot has a message for
-//! each piece, and so have a streamed range, a recording and an observed election. Each piece is
-//! made when the client has read enough of those before.
+//! Responses that are sent in pieces. The pieces of a large range form one message. In a snapshot,
+//! a streamed range, a recording and an observed election, each piece is a message of its own. A
+//! piece is made when the client has read enough of those before.
 
 use bytes::Bytes;
 use synod_grpc::{Code as ResetCode, Connection, StreamId};
@@ -28,6 +28,8 @@ impl<B: MemberApi> Calls<B> {
         self.insert(stream, rpc, state);
     }
 
+    /// Sends a piece, and waits for the next one from `pieces`. `piece` is `None` if that channel
+    /// has closed.
     pub(super) fn send_piece(
         &mut self,
         http: &mut Connection,
@@ -69,6 +71,7 @@ impl<B: MemberApi> Calls<B> {
                 self.count_sent(http.shared_message(stream, &[], &message));
                 self.dispatch.edge.metrics.rpc.streams().range_responses.add(1);
             }
+            // A channel that closes without `STREAM_END` has lost its task, as by a panic.
             (Some(CallState::StreamingRange { .. }), None) => {
                 return self.end(http, stream, &Status::internal("synod: the range was not read to its end"));
             }

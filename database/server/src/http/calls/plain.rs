@@ -1,4 +1,5 @@
-//! Requests without gRPC on an HTTP/2 connection.
+//! Requests without gRPC on an HTTP/2 connection, which are called *plain*. The connection's
+//! `responder` answers them, and this file carries their bodies in both directions.
 
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, Uri};
 use bytes::{Bytes, BytesMut};
@@ -16,10 +17,12 @@ use crate::member_api::MemberApi;
 
 /// An open request. Dropping it ends its response.
 pub struct PlainRequest {
-    /// Takes the body, until that has ended.
+    /// Passes the body to the responder; `None` once the body has ended.
     input: Option<mpsc::UnboundedSender<Bytes>>,
     /// The bytes of the body so far.
     bytes: usize,
+    /// Dropping this resolves the receiver `closed`, which each future of the response waits on
+    /// too.
     _open: oneshot::Sender<()>,
 }
 
@@ -93,6 +96,7 @@ impl<B: MemberApi> Calls<B> {
             http.begin_plain_answer(stream, status, &fields);
             return self.wait_for_plain_data(http, stream, body, closed);
         }
+        // A body of a known size is in memory, so all its frames are ready.
         let mut whole = BytesMut::new();
         while let Some(Some(Ok(frame))) = body.frame().now_or_never() {
             whole.extend(frame.into_data());

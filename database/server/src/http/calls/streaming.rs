@@ -1,4 +1,5 @@
-//! Calls whose stream stays open: Watch, LeaseKeepAlive and Health/Watch.
+//! Calls whose stream stays open: Watch, LeaseKeepAlive and Health/Watch. Calls with a response in
+//! pieces start here too, once their user is known.
 //!
 //! Request messages are taken one by one, as the call has use for them. Bytes that are not taken
 //! are not released, so the client's window closes. While a client reads too slowly, no more of its
@@ -80,7 +81,8 @@ impl<B: MemberApi> Calls<B> {
         credentials: Option<Credentials>,
     ) {
         let Some(credentials) = credentials else { return self.start_stream(http, stream, rpc, call, None) };
-        // The request waits with the call, and finding the user may have to wait for a leader.
+        // The request stays in memory while the user is being identified, which may have to wait
+        // for a leader. So a large one counts against the limit of waiting bytes until then.
         let permit = match &call {
             StreamingCall::Range(request)
             | StreamingCall::Record(request)
@@ -110,7 +112,8 @@ impl<B: MemberApi> Calls<B> {
         }
     }
 
-    /// There is a caller only while authentication is enabled.
+    /// Starts a streaming call. `caller` is the result of identifying its user, or `None` while
+    /// authentication is disabled.
     fn start_stream(
         &mut self,
         http: &mut Connection,
@@ -119,6 +122,7 @@ impl<B: MemberApi> Calls<B> {
         call: StreamingCall,
         caller: Option<Result<Caller, Status>>,
     ) {
+        // Streamed ranges and snapshots get an entry in the records of who calls the member.
         let request = match &call {
             StreamingCall::Range(request) => Some(request),
             StreamingCall::Snapshot(..) => Some(&Bytes::new()),
@@ -168,7 +172,8 @@ impl<B: MemberApi> Calls<B> {
         }
     }
 
-    /// As in etcd, an unknown user gets its error when it creates a watch.
+    /// Opens the session of a watch stream. As in etcd, an unknown user may open the stream, and
+    /// gets its error when it creates a watch.
     fn watch_session(
         &self,
         requires_leader: bool,
@@ -181,8 +186,8 @@ impl<B: MemberApi> Calls<B> {
         if requires_leader && edge.is_leaderless() {
             return Err(errors::NO_LEADER.status());
         }
-        // The member cannot identify anybody yet. Clients give up a watch that is refused, but they
-        // open a stream again that ends with this code.
+        // These codes mean that the member cannot identify anybody yet. Clients give up a watch
+        // that is refused, but they open a stream again if it ends with `Unavailable`.
         if let Some(Err(status)) = &caller
             && matches!(status.code(), Code::Unavailable | Code::ResourceExhausted)
         {
@@ -237,6 +242,8 @@ impl<B: MemberApi> Calls<B> {
         self.wait_for(http, stream, None);
     }
 
+    /// Sends `output`, and further ones that are ready in `outputs` while the client has room for
+    /// them. `None` means that the member has ended the stream.
     pub(super) fn handle_watch_output(
         &mut self,
         http: &mut Connection,
@@ -274,6 +281,7 @@ impl<B: MemberApi> Calls<B> {
         while let Some(response) = session.take_answer() {
             sent_bytes += match response {
                 Answer::Own(message) => send_message(http, stream, &message),
+                // The events are already encoded. Only the fields before them are this watch's own.
                 Answer::Shared(begin, events) => {
                     self.scratch.clear();
                     begin.encode(&mut self.scratch).expect("the buffer grows");
@@ -350,7 +358,8 @@ impl<B: MemberApi> Calls<B> {
         self.renew(http, stream);
     }
 
-    /// Sends the present health. The only change that follows is the server's shutdown.
+    /// Sends the present health. Further messages follow when the member begins or ceases to send
+    /// its clients away, and when it shuts down.
     pub(super) fn start_health_watch(
         &mut self,
         http: &mut Connection,

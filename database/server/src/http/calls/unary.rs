@@ -1,4 +1,5 @@
-//! Calls with one request message and one response message.
+//! Calls with one request message. This file collects that message, passes it to the method's
+//! handler, and sends the response if that is a single message too.
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -12,10 +13,12 @@ use crate::http::dispatch::Dispatched;
 use crate::http::methods::{self, Handler};
 use crate::member_api::{Credentials, MemberApi, SnapshotFormat};
 
-/// A request message that is arriving.
+/// A request message that is arriving, with the values from its head that are needed later.
 #[derive(Default)]
 pub struct PartialRequest {
+    /// The decoder of the received bytes.
     messages: Messages,
+    /// The first message, once it is complete.
     message: Option<Bytes>,
     /// The bytes received so far, or more if the message was compressed.
     pub bytes: usize,
@@ -89,6 +92,7 @@ impl<B: MemberApi> Calls<B> {
             Ok(message) => message,
             Err(status) => return self.reject(http, stream, rpc, &status),
         };
+        // A summary of the member's status needs no user.
         if credentials.is_some() && methods::is_summary(rpc.method, &message) {
             credentials = None;
         }
@@ -97,6 +101,8 @@ impl<B: MemberApi> Calls<B> {
         let caller = |credentials: Option<_>| credentials.map(|found| dispatch.identify(rpc.method, found));
         let dispatched = match methods::handler(rpc.method) {
             Handler::Unary(handler) => match credentials {
+                // Earlier versions of Synod's commands ask for the status without a login, and must
+                // not be refused.
                 Some(found)
                     if is_synod && found.token.is_none() && methods::is_for_status(rpc.method, &message) =>
                 {
@@ -156,7 +162,8 @@ impl<B: MemberApi> Calls<B> {
         }
     }
 
-    /// Does nothing if the client has reset the stream.
+    /// Sends the response of a call. That of any method comes as a `RangeMessage`, which is `Whole`
+    /// except for a large range. It does nothing if the client has reset the stream.
     pub(super) fn send_response(
         &mut self,
         http: &mut Connection,
@@ -198,8 +205,9 @@ fn is_synod(head: &Request) -> bool {
     head.field("user-agent").is_some_and(|agent| agent.starts_with(b"synod/"))
 }
 
-/// `synod snapshot save` restores its own format. It names the format; its older versions name
-/// none. All other clients get etcd's format.
+/// The format in which a client gets a snapshot. `synod snapshot save` asks for Synod's format. Its
+/// older versions send no such header, and are recognized by their user agent. All other clients
+/// get etcd's format.
 fn snapshot_format(head: &Request) -> SnapshotFormat {
     match head.field("snapshot-format") {
         Some(b"synod") => SnapshotFormat::Synod,
@@ -208,7 +216,8 @@ fn snapshot_format(head: &Request) -> SnapshotFormat {
     }
 }
 
-/// The plan and the ranks in the header `lost-shards`, which has them separated by commas.
+/// Parses the header `lost-shards`. It has the log index of a plan, and then the ranks of shards in
+/// that plan's map, separated by commas.
 pub(super) fn lost_shards(value: &[u8]) -> Result<(u64, Vec<usize>), Status> {
     let parse = || {
         let mut numbers = str::from_utf8(value).ok()?.split(',');
