@@ -49,15 +49,7 @@ impl MemberHandle {
         self.shared.alarms.check_read()?;
         let busy = |_| RequestError::TooManyRequests;
         let permit = Arc::clone(&self.shared.store.snapshots).try_acquire_owned().map_err(busy)?;
-        // If a move has lost its source, the last complete copy is what can be saved.
-        let view = match self.last_copy_of_source()? {
-            Some(view) => view,
-            None => {
-                let view = self.shared.view()?;
-                self.check_copy(&view)?;
-                view
-            }
-        };
+        let view = self.view_to_save()?;
         let is_whole = held_keys_of(&*view)?.is_none();
         let lost = match lost {
             Some((planned, ranks)) => keys_of(&view, planned, ranks)?,
@@ -90,6 +82,17 @@ impl MemberHandle {
             drop(permit);
         })?;
         Ok(receiver)
+    }
+
+    /// The view for a snapshot. It fails while a move or a standby has only a part of the keys.
+    fn view_to_save(&self) -> Result<Arc<StoreView>, RequestError> {
+        // If a move has lost its source, the last complete copy is what can be saved.
+        if let Some(view) = self.last_copy_of_source()? {
+            return Ok(view);
+        }
+        let view = self.shared.view()?;
+        self.check_copy(&view)?;
+        Ok(view)
     }
 }
 
@@ -148,10 +151,7 @@ fn readable(handle: &MemberHandle, mut view: Arc<StoreView>) -> Result<Readable,
             return Err(error.into());
         }
 
-        view = shared.view()?;
-        // The first view may have been a standby's last complete copy, while the store is half
-        // filled with a new one.
-        handle.check_copy(&view)?;
+        view = handle.view_to_save()?;
         let report = shared.damage.report();
         if report.is_unrepaired && report.is_last_copy {
             if let Some(salvaged) = salvage(handle, &view, &error)? {
