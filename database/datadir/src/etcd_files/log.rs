@@ -272,13 +272,15 @@ impl Frame {
             let sector_end = self.start.next_multiple_of(SECTOR_BYTES).min(file.len());
             return if is_blank(body) {
                 Flaw::Unwritten
-            } else if is_blank(&file[prefix..sector_end]) {
+            } else if prefix > 0 && is_blank(&file[prefix..sector_end]) {
                 Flaw::BlankSector
             } else {
                 Flaw::WrongLength
             };
         }
-        if Record::leading(body).is_some_and(|record| record.follows(checksum)) {
+        // etcd syncs the first record of a file before it gives the file its name.
+        let is_first = self.start == PREFIX_BYTES;
+        if is_first || Record::leading(body).is_some_and(|record| record.follows(checksum)) {
             return Flaw::WrongLength;
         }
         if self.end() > file.len() {

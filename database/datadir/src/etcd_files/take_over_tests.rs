@@ -586,6 +586,12 @@ fn a_flipped_bit_in_the_length_of_a_record_does_not_end_the_log() {
         assert!(refusal.contains(&format!("byte {at} has a wrong length")), "{prefix:x}: {refusal}");
     }
 
+    // The first record has no data by which its true length could be found.
+    let mut damaged = whole.clone();
+    damaged[4] ^= 1;
+    etcd.put_file(&format!("member/wal/{SEGMENT}"), &damaged);
+    assert!(etcd.refusal().to_string().contains("byte 0 has a wrong length"));
+
     // A file that ends within its last record was being extended.
     etcd.put_file(&format!("member/wal/{SEGMENT}"), &whole[..at + 1_000]);
     take_over_etcd(etcd.directory.path()).expect("taken over");
