@@ -188,7 +188,10 @@ fn salvage(data_dir: &Path, output: &Path, end: LogEnd) -> Result<SalvageReport,
 
     let salvaged = Salvaged::of(&replica.view(), scratch.path())?;
     write_snapshot(salvaged.view(), &scratch.path().join("snapshot"), output)?;
-    fs::File::open(&parent).and_then(|directory| directory.sync_all()).map_err(directory_error(&parent))?;
+    // The snapshot exists by now, and an error would keep the report of its losses from the user.
+    if let Err(error) = fs::File::open(&parent).and_then(|directory| directory.sync_all()) {
+        tracing::warn!(%error, "cannot sync the directory of the snapshot; run `sync` before you rely on it");
+    }
     let all = RangeRequest { range: KeyRange::all(), count_only: true, ..RangeRequest::default() };
     let revision = salvaged.view().revision();
     let keys = salvaged.view().range(&all)?.count as u64;
