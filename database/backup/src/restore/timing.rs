@@ -166,7 +166,7 @@ impl Evidence {
             let frames = match frames {
                 Ok(frames) => frames,
                 // By its name, the piece begins after the time. Its damage does not pass, so all
-                // members that restore this time get the same revision without it.
+                // members with the same private keys get the same revision without it.
                 Err(unread @ Unread::Damaged(_)) if rank > 0 => {
                     note!(
                         "Warning: {}. If the clock of the backup's source was ahead, the restore lacks \
