@@ -45,6 +45,10 @@ impl Words {
             Input::Fire(timer) => item("fire", self.named(timer), true),
             Input::Command { command, .. } => item("command", self.command(command), is_routine(command)),
             Input::Durable(ticket) => Item { number: ticket.0, ..item("durable", String::new(), true) },
+            // The `Debug` form of an operation has its value.
+            Input::Done(Done::Decided { decided, .. }) => {
+                item("done", format!("decided {}", self.operation(&decided.operation)), true)
+            }
             Input::Done(done) => {
                 // Other results are routine. For the traffic of shards, the message that follows
                 // from the result says enough.
