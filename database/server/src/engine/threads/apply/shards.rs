@@ -90,7 +90,8 @@ impl Reporter {
         }
 
         let map = replica.shard_map();
-        shared.shards.set_may_be_divided(map.is_divided());
+        // The entry that divides the keyspace may wait for a repair, whose job then applies it.
+        shared.shards.set_may_be_divided(map.is_divided() || replica.is_damaged());
         let has_changed = map.version != self.map.version;
         if has_changed {
             let was_moving = is_moving(&self.map);
