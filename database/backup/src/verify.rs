@@ -226,7 +226,7 @@ impl Finding {
         let failed = |error| Failure::internal(format!("cannot hash the restored keys: {error}"));
         store.compact(expected.compacted).map_err(failed)?;
         // A hash covers the history since the compaction. If the snapshot is compacted further than
-        // the member was that has made the hash, the two cannot be compared.
+        // the member was when it made the hash, the two cannot be compared.
         if store.view().compacted() != expected.compacted {
             return Ok(());
         }

@@ -297,12 +297,12 @@ impl Client {
         send: &login::Attempt<'_>,
     ) -> Result<(), Failure> {
         let mut connecting = HappyEyeballs::new(&self.endpoints, 0);
-        // The requests that wait for an answer, and the names of all endpoints that have got one.
+        // The requests that wait for an answer, and the names of all endpoints that were asked.
         let mut sent = FuturesUnordered::new();
         let mut names = Vec::new();
         // `late` is the timeout of the whole call, from the first request on. `another` fires when
-        // an endpoint has used its share of that time. A read then goes to the next endpoint too,
-        // while the earlier requests stay open.
+        // an endpoint has used its share of that time. A request that may be repeated then goes to
+        // the next endpoint too, while the earlier ones stay open.
         let late = tokio::time::sleep(patience);
         let another = tokio::time::sleep(patience);
         tokio::pin!(late, another);

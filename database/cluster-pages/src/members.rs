@@ -29,8 +29,8 @@ impl Members {
 
     /// The member of this process that can best serve a request.
     pub fn best_local(&self) -> Result<MemberHandle, Error> {
-        // `false` sorts first. So the best member knows a leader, and next, needs no check of its
-        // callers.
+        // `false` sorts first. So a member that knows a leader is preferred, and among those, one
+        // that need not check its callers.
         let flaws = |backend: &MemberHandle| (backend.position().leader.is_none(), backend.is_guarded());
         let best = self.local.backends().into_iter().min_by_key(flaws);
         best.ok_or_else(|| Error::new(503, "no member runs at the moment"))

@@ -26,7 +26,7 @@ use crate::{cluster, piece};
 
 /// An idle cluster gets an empty piece at this interval, which shows that the backup is complete.
 const IDLE_PIECE_EVERY: Duration = Duration::from_secs(60);
-/// The pause between two lists of all leases is one second for each this many leases.
+/// The pause between two lists of all leases, in seconds, is their number divided by this.
 const LEASES_PER_SECOND: usize = 5_000;
 /// The small pieces are replaced by one when they reach this number, or `MERGED_BYTES`.
 const MERGED_PIECES: usize = 256;

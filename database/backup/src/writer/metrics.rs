@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 
 use crate::catalogue::Line;
 
-/// The values in the file. Times are in milliseconds since 1970, and 0 stands for none.
+/// The values for the file. Here times are in milliseconds since 1970, and 0 stands for none.
 #[derive(Default)]
 pub struct Metrics {
     pub is_restorable: bool,

@@ -105,7 +105,7 @@ impl Links {
             format!("{} - {}{}", name(one), name(other), via.unwrap_or_default()),
             known(self.either(pair, |link| link.round_trip_seconds).map(time)),
             known(self.either(pair, |link| link.phi).map(|phi| format!("{phi:.1}"))),
-            // A member reports the sync time of its peer, so this has that of `one` first.
+            // A member reports the sync time of its peer, so `one`'s own time comes first.
             format!("{} / {}", sync((other, one)), sync((one, other))),
             known(self.offset(pair).map(signed_time)),
         ]

@@ -1,5 +1,5 @@
 //! The cluster's health, computed from the members' answers, as a sentence, a table and JSON. It
-//! serves `synod status` and the Cluster page. `roll_call.rs` gathers the answers for the former.
+//! serves `synod status` and the Cluster page. `roll_call.rs` gathers the command's answers.
 //!
 //! A member is *working* if it counts for a majority now, and *reliable* if it could also stand in
 //! for one that fails. The text has three parts: the *standing* gives the verdict and says how many
@@ -351,8 +351,8 @@ impl Report {
         self.views.advice().or_else(|| self.advice_on_forcing())
     }
 
-    /// The sentences about the replicas of the shards, each with a space before it. Without a
-    /// leader, the only cure that they can name is a restart.
+    /// The sentences about the replicas of the shards, each with a space before it. They leave
+    /// out the usual advice without a leader, because every cure but a restart needs one.
     fn about_shards(&self, shards: &Health) -> String {
         let down: Vec<&Member> = self.silent().collect();
         let outlook = self.outlooks.of(self.leader()).cloned().unwrap_or_default();

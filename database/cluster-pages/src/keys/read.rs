@@ -107,7 +107,7 @@ impl Store {
                 Err(status) => return Err(of_status(status)),
             }
             match found.last() {
-                // The previous version is the one that was current just before this one.
+                // A read just before this change finds the key's previous version.
                 Some(pair) if pair.version > 1 => at = pair.mod_revision - 1,
                 _ => break "created",
             }

@@ -131,7 +131,7 @@ pub async fn start(runs: Arc<Runs>, targets: Vec<Target>, options: Options) -> R
         return Err(gathered.refusal());
     }
 
-    // 48 random bits.
+    // The id has 48 random bits, which fill its twelve digits.
     let id = format!("{:012x}", synod_transport::random() >> 16);
     let publisher = Publisher { runs, id: id.clone() };
     let gathered = publisher.publish(gathered).await?;

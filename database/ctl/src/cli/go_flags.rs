@@ -186,8 +186,8 @@ impl<'c> Line<'c> {
 
     /// Sorts the words that name no command into `flags` and `rest`.
     fn take_flags(&mut self, words: Vec<OsString>, rules: Rules<'_>) {
-        // The position among the arguments of the program that `lock` runs; `None` for a command
-        // without such an argument. The words after that program's name are *foreign*.
+        // The position of the argument that names the program which `lock` runs; `None` for a
+        // command without such an argument. The words after that name are *foreign*.
         let foreign = self.command().get_positionals().position(|argument| {
             argument.is_trailing_var_arg_set() && !argument.is_allow_hyphen_values_set()
         });
@@ -196,8 +196,8 @@ impl<'c> Line<'c> {
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
             let is_foreign = foreign.is_some_and(|index| arguments > index);
-            // cobra removes this `--`, where clap would pass it on to the program. Before all
-            // arguments, clap removes it too.
+            // cobra removes a `--` among the foreign words, but clap would pass it on to the
+            // program. So it is moved before all arguments, where clap removes it too.
             if word == END_OF_FLAGS && is_foreign && rules.finds_flags_everywhere {
                 self.rest.insert(0, word);
                 break;

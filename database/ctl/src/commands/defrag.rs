@@ -17,7 +17,7 @@ pub fn run(context: &Context, is_whole_cluster: bool) -> Result<Exit, Failure> {
         client = block_on(all_members(context, &client))?;
     }
     let mut printer = context.printer();
-    // It reports the endpoints that fail, and derives the exit code from their number.
+    // `missing` reports the endpoints that fail, and derives the exit code from their number.
     let mut missing = Missing::default();
     for (name, member) in client.each() {
         let send = async |channel| client::maintenance(channel).defragment(DefragmentRequest {}).await;

@@ -138,8 +138,8 @@ pub fn run(context: &Context, arguments: Arguments) -> Result<Exit, Failure> {
     }
 
     let client = context.client()?;
-    // Sends a change of the members and returns its answer. It is not repeated if its outcome is
-    // unknown, but only while the only voter refuses it because of a scrub.
+    // Sends a change of the members and returns its answer. The change is repeated while the only
+    // voter refuses it because of a scrub, but never if its outcome is unknown.
     macro_rules! change {
         ($method:ident, $request:expr) => {{
             let send = async |channel| client::cluster(channel).$method($request).await.map_err(as_refusal);

@@ -1,7 +1,7 @@
 //! The output of `synod shard list`: a table of the shards and one of the members, or JSON.
 //!
 //! A [`Survey`] has the shard map and each member's own answer. A shard's *rank* is its position in
-//! the map, from 0; users count from 1. Its *replicas* hold it, and its *target* are the members
+//! the map, from 0; users count from 1. Its *replicas* hold it, and its *target* lists the members
 //! that shall: *receivers* are only in the target, and *leavers* only among the replicas.
 
 use synod_cli_support::Failure;

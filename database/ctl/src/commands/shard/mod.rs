@@ -324,8 +324,8 @@ pub fn run(context: &Context, arguments: &Arguments) -> Result<Exit, Failure> {
             Ok(Announcement::unpin(survey, &ranks?))
         })),
         // These commands plan again if another plan comes first. `merge` and `move` must not,
-        // because they name shards by numbers, which that plan may have changed. Neither must a
-        // command with JSON output, which is a single plan.
+        // because they name shards by numbers, which that plan may have changed. Nor must a command
+        // with JSON output, because that output has room for only one plan.
         Action::Rebalance { manner, .. } | Action::Split { manner, .. } | Action::Copies { manner, .. }
             if context.printer().format != Format::Json =>
         {
@@ -456,8 +456,8 @@ async fn change(
     }
     let took = match finish(options, planned, &proposal, manner.patience.unwrap_or(PATIENCE)).await {
         Ok(took) => took,
-        // The merge has failed for good. Its first step has pinned shards for the second, which is
-        // undone here.
+        // The merge has failed for good, so the pins that its first step has set for the second are
+        // taken back.
         Err(failure) if failure.exit == Exit::Bad && proposal.then_merge.is_some() => {
             take_back(options, proposal.intents()).await;
             return Err(failure);

@@ -93,8 +93,7 @@ impl Roll {
             }
         }
 
-        // Some members are asked once more: above all those below `committed`, which may have
-        // risen.
+        // A member that has not applied `committed`, which may have risen, is asked once more.
         let again = list.members.iter().zip(answers).map(async |(member, answer)| match answer {
             Ok(late) if late.applied_index() < committed => ask_member(options, member, committed).await,
             // The member may be within reach at the endpoint, but not at its advertised URLs, as

@@ -5,7 +5,7 @@
 //! for either.
 //!
 //! The facts come from a [`Roll`], which has the shard map and the [`Trouble`] of each member that
-//! has one. A shard's *rank* is its position in the map, and its *target* are the members that
+//! has one. A shard's *rank* is its position in the map, and its *target* lists the members that
 //! shall hold it.
 
 use std::collections::BTreeSet;
