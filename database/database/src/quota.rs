@@ -20,7 +20,7 @@ const COMPACTION_KEY_PERCENT_MAX: u64 = 250;
 /// A disk counts as full when fewer bytes than this are free. The rest is for the changes that are
 /// in memory or on their way by then, and for the deletions that make room.
 const FREE_BYTES_MIN: u64 = 128 << 20;
-/// On a small disk, the least free bytes and inodes are only its total divided by this.
+/// A small disk needs only one part in this many of its bytes and inodes to be free.
 const FREE_SHARE: u64 = 8;
 /// A disk also counts as full when fewer inodes than this are free. The rest is for those changes
 /// and deletions, which make new files.

@@ -8,15 +8,16 @@
 //! 2. The member has entries.
 //! 3. No member that answers has a newer log. Logs are compared as in an election (Raft, §5.4.1),
 //!    since an entry may be acknowledged although its holder does not know that it is committed.
-//!    The entries of a diverged member are of another history, and count as older than any others.
+//!    A diverged member has committed entries since it lost data. Its entries are of another
+//!    history, and count as older than any others.
 //! 4. No member that answers knows of a loss of this member's data that this one has yet to learn
 //!    of. Its log may then be of another history, however new it looks.
 //! 5. The member can read its log, and no member that answers waits for a file that it cannot read.
 //!    The error may pass, and until then nobody knows where that log ends.
 //! 6. Of several members with equal logs that are all being forced, one fixed member goes ahead.
 //!
-//! A diverged member has committed entries since it lost data. [`check_force`] decides about a
-//! start, and also chooses the member for the [advice](super::advice), so the two agree.
+//! [`check_force`] decides about a start, and also about the member that the
+//! [advice](super::advice) names, so the two agree.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

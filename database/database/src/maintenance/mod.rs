@@ -155,8 +155,8 @@ pub struct Maintenance {
     /// Whether the last step has seen this member's alarm `NoSpace`.
     had_no_space: bool,
     /// The usage when the store was found to be full, from which the quota judges whether there is
-    /// room again. `None` without an alarm, or for one from before the start, after which the quota
-    /// may be a larger one.
+    /// room again. `None` if it has not been found full since the alarm was last lowered, or if
+    /// that was before the start, after which the quota may be a larger one.
     full: Option<Usage>,
     /// A client's request was refused for lack of room, and the alarm is not requested yet.
     owes_alarm: bool,

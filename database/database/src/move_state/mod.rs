@@ -308,7 +308,7 @@ pub(crate) enum Step {
     Complete(u64, Duration),
     /// A standby raises (`true`) or lifts its fence.
     Fence(bool),
-    /// A standby that already leads replaces a fence that an operator has raised by its own.
+    /// A standby that already leads puts its own fence in place of one that an operator has raised.
     TakeFence,
     /// While this cluster leads, it retains the history from this revision on, which the source
     /// has. A return needs that history.

@@ -52,8 +52,8 @@ impl MoveConfig {
         self.unit * 3
     }
 
-    /// The wait before a new leader sends changes to the source. A member may act on an old state
-    /// for one unit, and its last request must settle after that.
+    /// The wait before the leader begins to send changes to etcd, also after a failure. A member
+    /// may act on an old state for one unit, and its last request must settle after that.
     pub(super) fn quiet_time(&self) -> Duration {
         self.unit + self.settling_time()
     }

@@ -29,7 +29,7 @@ pub struct NodeConfig {
     /// [`Node::recovered_at`](super::Node::recovered_at) has had a value.
     pub recovers: bool,
     /// What is left of its damaged log, from which it can fetch the lost entries without a leader.
-    /// It is set only if the member has lost nothing else, and has lost them at this start.
+    /// It is set only at the start that finds the damage, and if the member has lost nothing else.
     pub remnant: Option<Remnant>,
     /// A known bug of the recovery, switched on by tests.
     #[doc(hidden)]

@@ -168,7 +168,7 @@ impl Reports {
     }
 
     /// Whether no running member holds a shard. A member that is out of touch with this one may
-    /// still run and hold it, if a peer reports to hear it.
+    /// still run and hold it, if a peer reports that it hears that member.
     pub fn is_lost<K: Kv>(&self, state: &State<K>, rank: usize) -> bool {
         let shard = &state.map.shards[rank];
         let span = state.map.span(rank);

@@ -179,7 +179,7 @@ impl HistoryKeeper {
             self.upgraded_at = now;
         }
 
-        // Followers track the ages too. This has each backup's record with its age.
+        // Followers track the ages too. `backups` has each backup's record with its age.
         let mut backups = Vec::new();
         if let Some(found) = survey.backups {
             backups = ages.review(found.records, (survey.revision, found.users), wall_millis);

@@ -1,8 +1,8 @@
 //! Raft with its queues, and the positions in the log that the other parts of the group go by.
 //!
-//! The other parts do not step Raft. They queue commands with [`Consensus::request`], each with the
-//! reason by which `raft_loop.rs` later handles its reply. This file also decides whether a change
-//! may be written yet, by the [format levels](crate::level) that the members read.
+//! The other parts queue their commands for Raft with [`Consensus::request`], each with the reason
+//! by which `raft_loop.rs` later handles its reply. This file also decides whether a change may be
+//! written yet, by the [format levels](crate::level) that the members read.
 
 use std::collections::{BTreeMap, VecDeque};
 

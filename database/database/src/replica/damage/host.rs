@@ -47,8 +47,7 @@ pub(in crate::replica) trait Host: Holders {
     /// Requests that the engine makes everything so far durable, without waiting.
     fn begin_persist(&mut self, out: &mut Output<Node>);
     fn is_persist_due(&self) -> bool;
-    /// Counts bytes towards the next persist that have reached the store by a repair, not by an
-    /// entry.
+    /// Counts the bytes that a repair has added to the store towards the next persist.
     fn count_unpersisted(&mut self, bytes: usize);
 
     /// Notes that the store has something to sweep.

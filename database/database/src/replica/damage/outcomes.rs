@@ -233,8 +233,8 @@ impl FirstOutcomes {
     }
 }
 
-/// A hash of the spans in which keys may be missing; `None` if other damage can make an operation
-/// fail too.
+/// A hash of the spans in which keys may be missing; `None` if there are no such spans, or if
+/// other damage can make an operation fail too.
 pub(super) fn lost_keys_of<K: Kv>(store: &Store<K>) -> Option<u64> {
     let mut hasher = Fingerprint::default();
     hasher.write(&store.only_lost_keys()?.to_bytes());

@@ -19,8 +19,9 @@
 //!    [recovers](crate::guard). Damaged members do that in the order of their ids. With shards,
 //!    two rounds of questions must show that sound members hold all its keys.
 //!
-//! A *round* asks each of the store's questions once. The node is told while the store is damaged,
-//! so that a leader hands over if that lasts.
+//! A *round* asks each of the store's questions once.
+//!
+//! The node is told while the store is damaged, so that a leader hands over if that lasts.
 
 // This file asks the questions. Its parts:
 // - `others`: the members that can help;
@@ -358,8 +359,8 @@ impl Questions {
 
     /// Makes the store ask its postponed questions again.
     fn begin_round(&mut self, host: &mut impl Host) {
-        // Gaps are asked about again only if there are peers. With shards, the keys that this
-        // member needs may have changed.
+        // Gaps are tried again if there are peers, or preserved stores. With shards, the keys that
+        // this member needs may have changed.
         let has_peers = peers(host).next().is_some();
         host.store_mut().retry_repairs(has_peers);
         self.retries.at = None;

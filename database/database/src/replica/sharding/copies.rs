@@ -198,8 +198,7 @@ impl Copies {
         assert!(found == revision, "expected a copied page to keep the revision {revision}, found {found}");
 
         copy.failed.clear();
-        // `complete_up_to` is `None` while the span is complete up to no revision, and that is
-        // less.
+        // A span that is not yet complete up to any revision has `None`, which is below `until`.
         if next.complete_up_to() >= Some(until) {
             copy.near.insert(span.start.clone());
         } else {

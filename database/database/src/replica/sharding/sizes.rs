@@ -18,7 +18,7 @@ use crate::shard_map::{ShardLoad, placement};
 
 /// The entries that an idle step of a census reads.
 const STEP_ENTRIES: usize = 1_000;
-/// The rate of changes is a moving average, in which a new measurement has the weight 1 in this.
+/// The rate of changes is a moving average, in which a new measurement is one part in this many.
 const RATE_SAMPLES: u64 = 8;
 /// A rate is the number of changes in this many seconds, so that a low one is not rounded away.
 const RATE_SECONDS: u64 = 1_000;
