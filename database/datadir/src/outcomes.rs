@@ -4,7 +4,7 @@
 //! They are overwritten in turn, so a write that a power failure tears leaves the other one. A
 //! member needs them only if its store is damaged after a crash, so it starts without them too.
 //!
-//! A member is an *only copy* if no other member has some of its keys. Only such a member syncs the
+//! A member is an *only copy* if it has keys that no other member has. Only such a member syncs the
 //! files.
 
 use std::fs;

@@ -35,7 +35,7 @@ pub fn prepare(data_dir: &Path, membership: &Membership) -> Result<(), StartErro
 pub fn set_diverged_aside(data_dir: &Path) -> Result<bool, StartError> {
     let member = data_dir.join("member");
     let next = data_dir.join(NEXT);
-    // `prepare` writes that file last, so the new directory is complete if it has it.
+    // `prepare` writes the file of the members last, so a directory that has it is complete.
     if !membership::exists_in(&next) {
         return Ok(false);
     }

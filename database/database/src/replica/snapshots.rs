@@ -33,9 +33,9 @@ use crate::repair::message::StoreChunk;
 use crate::session::Sessions;
 use crate::{DamageFlaw, Level, ShardFlaw};
 
-/// The number of transfers in a row that the engine may fail before the member stops. A disk that
-/// was full for a moment fails one transfer, and the next one begins by itself. A member whose
-/// engine fails again has to stop, since it would never catch up.
+/// The member stops when its engine has failed this many transfers in a row. A disk that was full
+/// for a moment fails one transfer, and the next one begins by itself. A member whose engine fails
+/// again would never catch up.
 const FAILED_TRANSFERS_MAX: u32 = 2;
 
 /// The snapshots that are on their way to or from this replica.

@@ -420,7 +420,8 @@ impl Layout {
         for &(from, giver) in givers {
             for &(to, taker) in &members {
                 let gap = self.gap(giver, taker, Room).max(self.gap(giver, taker, RoomAtPeak));
-                // Only the planner skips members that are even, and not with a planted bug.
+                // The planner skips a pair that is even, unless it has a planted bug. A command
+                // tries all pairs.
                 let is_uneven = gap > GAP_MIN || self.precision.is_some() || self.flaw.is_some();
                 if !is_uneven {
                     continue;

@@ -25,7 +25,7 @@ impl SpanSet {
 
     /// Whether it has every key of a span.
     pub fn covers(&self, span: &Span) -> bool {
-        // Own spans do not touch, so only the last one that begins in time can cover it.
+        // Own spans do not touch, so only the last one that does not begin after it can cover it.
         let after = self.0.partition_point(|own| own.start <= span.start);
         span.is_empty() || self.0[..after].last().is_some_and(|own| own.covers(span))
     }

@@ -53,7 +53,8 @@ pub fn etcd_hash<S: Reader>(
     let mut is_empty = true;
     visit_changes(&sorter.finish(), |at, value| {
         let key = KeyValue::decode(value.clone()).map_err(std::io::Error::other)?.key;
-        // Whether this version is the newest of its key at the requested revision.
+        // Whether this version is the newest of its key at the requested revision. Before the first
+        // compaction that makes no difference, and every version counts as live.
         let is_live = !at.deleted && last_changes.get(&key[..]).is_none_or(|last| *last <= (at.main, at.sub));
         let append = |hash| crc32c::crc32c_append(crc32c::crc32c_append(hash, &at.encode()), &value);
         if is_live {

@@ -140,7 +140,7 @@ impl Sample {
         if self.rows.len() > self.size {
             let mut chances = self.chances().into_iter();
             self.offset = (self.offset + GOLDEN_RATIO).fract();
-            // The fraction of the sum of the chances so far.
+            // The fractional part of the sum of the chances so far.
             let mut reached = self.offset;
             self.rows.retain_mut(|Row { amount, .. }| {
                 let chance = chances.next().expect("there is one for each row");

@@ -49,7 +49,7 @@ impl Signals {
 }
 
 impl<B: MemberApi> Edge<B> {
-    /// A copy whose backend acts for a caller. If the backend knows no users, it returns `self`.
+    /// A copy whose backend acts for a caller, or `self` if the backend does not support users.
     pub fn for_caller(self: Arc<Self>, caller: Caller) -> Arc<Self> {
         let backend = self.backend.for_caller(caller);
         self.with_backend(backend)

@@ -5,14 +5,16 @@
 //! these rules:
 //!
 //! - A segment gets its final name only after its zeros are durable. So a file with that name can
-//! be overwritten safely. - Segments are retired strictly oldest first, and each step is durable
-//! before the next begins.   So after any crash the remaining segments are a suffix of the log. A
-//! failed step is tried   again before any later one. - A retired segment becomes a spare, up to a
-//! limit, so that no new one has to be filled with   zeros. Its old frames cannot be mistaken for
-//! new ones, because their checksums cover the old sequence number. - The newest retired segment
-//! keeps its name until the next segment is needed, and is then   renamed to that one. Making a
-//! name durable costs as much as several syncs of records, and this   way one sync serves both ends
-//! of the log.
+//!   be overwritten safely.
+//! - Segments are retired strictly oldest first, and each step is durable before the next begins.
+//!   So after any crash the remaining segments are a suffix of the log. A failed step is tried
+//!   again before any later one.
+//! - A retired segment becomes a spare, up to a limit, so that no new one has to be filled with
+//!   zeros. Its old frames cannot be mistaken for new ones, because their checksums cover the old
+//!   sequence number.
+//! - The newest retired segment keeps its name until the next segment is needed, and is then
+//!   renamed to that one. Making a name durable costs as much as several syncs of records, and this
+//!   way one sync serves both ends of the log.
 //!
 //! A segment is *retired* when the log has forgotten its records. A *spare* is a file of the right
 //! size that waits to become a segment.

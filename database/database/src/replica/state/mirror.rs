@@ -341,7 +341,6 @@ impl<K: Kv> State<K> {
         }
     }
 
-    /// Calls [`State::set_lease`] for each lease whose id is not among the `skipped` ones.
     fn set_leases(&mut self, leases: Vec<(LeaseId, Option<i64>)>, skipped: &[LeaseId], batch: &mut Batch) {
         for (id, ttl_seconds) in leases {
             if !skipped.contains(&id) {

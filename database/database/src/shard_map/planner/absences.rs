@@ -39,7 +39,7 @@ impl Absences {
             let mut ends_at = now + Duration::from_secs(seconds);
             if let Some(known) = self.0.get(member) {
                 let is_same = seconds == known.seconds && announced == known.announced;
-                // The leader's countdown is seen with a delay, and must not move the end back. Any
+                // The leader's countdown is seen with a delay, and must not postpone the end. Any
                 // other change is an operator's, and starts the timer anew.
                 let is_counted_down = seconds < known.seconds && ends_at <= known.ends_at + COUNT_DELAY_MAX;
                 if is_same || is_counted_down {

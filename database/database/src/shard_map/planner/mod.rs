@@ -46,7 +46,7 @@ const CUT_DIVISOR: u64 = 64;
 const NOTABLE_DIVISOR: u64 = 8;
 /// The most shards that one step moves for the balance or for merges, or tries for the load.
 const MOVES_MAX: usize = 8;
-/// The most future moments for which one call of [`Planner::advise`] tries to find a repair.
+/// One call of [`Planner::advise`] looks for a repair at no more than this many moments.
 const FORECASTS_MAX: usize = 8;
 
 /// The steps that the planner may take.
@@ -474,7 +474,8 @@ impl Planner {
             return None;
         }
         let layout = &self.layout(situation, Some(Duration::ZERO));
-        // The parts of a busy shard need the pause to be measured. A tight member gets no pause.
+        // After a split by load, the pause lets the changes of the parts be counted. Otherwise
+        // there is no pause while some member is tight.
         let wait = if self.last_plan.is_by_load {
             self.pause(situation)
         } else if layout.shares.iter().any(Share::is_tight) {

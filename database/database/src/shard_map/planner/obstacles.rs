@@ -61,8 +61,8 @@ struct Survey<'a> {
 }
 
 impl Planner {
-    /// The obstacles of all shards. `has_step` says whether the planner has a step to take. There
-    /// is none to a repair that only waits for its time.
+    /// The obstacles of all shards. A repair that only waits for its time has none. `has_step` says
+    /// whether the planner has a step to take.
     pub(super) fn obstacles(&self, situation: Situation<'_>, has_step: bool) -> Obstacles {
         let mut obstacles = Obstacles::new();
         if !situation.map.is_divided() {

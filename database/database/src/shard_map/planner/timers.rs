@@ -2,8 +2,8 @@
 //! slowly, so one good sample resets none either.
 //!
 //! A member whose timer has reached the limit is due for a replacement. If that has happened more
-//! than once, it is suspect during a *probation*, for which it has to stay sound. Unless a function
-//! says otherwise, its `limit` is [`PlannerConfig::replace_after`], the time until a replacement.
+//! than once, it is suspect during a *probation*, for which it has to stay sound. In the methods of
+//! [`Timers`], `limit` is [`PlannerConfig::replace_after`], the time until a replacement.
 
 use std::time::Duration;
 

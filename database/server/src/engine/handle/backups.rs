@@ -33,7 +33,7 @@ impl BackupApi for MemberHandle {
             let now = Mark { millis: unix_millis(), revision: view.revision() };
             if asked.millis == u64::MAX {
                 // A step back of the clock (`Setback`) may have dropped the revision's mark.
-                // Without an early mark, the client takes its time for unknown.
+                // Without an early mark, the client takes the revision's time for unknown.
                 if Setback::all(&*view)?.iter().any(|setback| setback.hides(asked.revision)) {
                     early = None;
                 }

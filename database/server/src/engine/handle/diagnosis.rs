@@ -29,8 +29,8 @@ const VOTER_SCRUB_AGE_MAX: Duration = Duration::from_secs(300);
 
 impl MemberHandle {
     /// Fails unless this member, the only voter, has just read its whole store and knows of no
-    /// damage. A damaged member sends no snapshot, so a second voter would never catch up. Without
-    /// that voter, not even the changes that get rid of the damage could be committed.
+    /// damage. A damaged member sends no snapshot, so a second voter would never catch up. But
+    /// every commit would need that voter, even that of a change that gets rid of the damage.
     pub(super) async fn scrub_for_second_voter(&self) -> Result<(), RequestError> {
         let scrubs = &self.shared.scrubs;
         let number = scrubs.request_for_voter(VOTER_SCRUB_AGE_MAX);

@@ -160,7 +160,7 @@ impl MemberHandle {
             return Err(RequestError::NotJoined);
         }
         // A successful read also shows that this member is up to date, unless it has lost its
-        // leader meanwhile. That would begin a new epoch.
+        // leader or was paused meanwhile. Either begins a new epoch.
         let epoch = self.shared.freshness.epoch();
         match self.ask(read_index()).await {
             Some(ClientResponse::ReadAllowed) => {

@@ -19,7 +19,7 @@ use crate::engine::background;
 use crate::engine::source::{Etcd, FileSpool, SavedFile};
 use crate::member_api::Consistency;
 
-/// A member as the [`Host`] of a move. That trait documents the methods.
+/// A member as the [`Host`] of a move.
 pub struct MoveHost<'h>(pub &'h MemberHandle);
 
 impl Host for MoveHost<'_> {
