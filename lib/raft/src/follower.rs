@@ -53,9 +53,9 @@ impl Raft {
         self.advance_commit(commit.min(matched), fx);
     }
 
-    /// Gives a recovering node without a leader back some consecutive entries that its log once
-    /// had, to repair a damaged log. They are ignored unless they are known to continue the log:
-    /// they begin at index 1, or the log has one of them, or it has an entry of the same term right
+    /// Repairs the damaged log of a recovering node that has no leader, with consecutive entries
+    /// that the log once had. They are ignored unless they are known to continue the log: they
+    /// begin at index 1, or the log has one of them, or it has an entry of the same term right
     /// before one of them.
     #[doc(hidden)]
     pub fn restore_entries(&mut self, cx: &Context<'_>, entries: &[Entry], fx: &mut Fx) {

@@ -46,8 +46,8 @@ impl Raft {
     }
 
     /// Tells a leader that a client waits at a member. The member's entries then leave with the
-    /// next proposal or [`Command::Wake`](super::Command::Wake). Returns `false` if they are not
-    /// delayed anyway.
+    /// next proposal or [`Command::Wake`](super::Command::Wake). Returns whether the delay applies
+    /// to this member. If not, the call has no effect.
     pub fn expedite(&mut self, member: NodeId) -> bool {
         let is_delayed = self.delays_entries() && self.is_mere_learner(member);
         if is_delayed && let Some(leader) = self.as_leader_mut() {

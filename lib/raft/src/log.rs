@@ -26,8 +26,8 @@ use super::{Configuration, Entry, EntryId, Index, Payload, SnapshotMeta, Term};
 /// `FREED_MIN`, so that an idle node finishes, too.
 const FREED_MIN: usize = 16;
 const FREED_SHARE: usize = 64;
-/// A compaction moves the remaining entries to a new allocation if it removes over this many times
-/// as many, or if the log's capacity is over this many times its length.
+/// A compaction moves the remaining entries to a new allocation if the removed entries outnumber
+/// them by more than this factor, or if the log's capacity exceeds its length by more than it.
 const SHRINK_RATIO: usize = 4;
 
 /// The log of one node.

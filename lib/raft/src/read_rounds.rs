@@ -51,8 +51,9 @@ impl Raft {
         }
     }
 
-    /// Whether this node leads more than `SMALL_GROUP_MAX` members. `progress` lacks the leader.
+    /// Whether this node leads more than `SMALL_GROUP_MAX` members.
     pub(super) fn leads_large_group(&self) -> bool {
+        // `progress` has every member but the leader, hence `>=`.
         self.as_leader().is_some_and(|leader| leader.progress.len() >= SMALL_GROUP_MAX)
     }
 

@@ -94,8 +94,8 @@ pub struct Kdc {
     nested: synod_kerberos::Kdc<Symbolic>,
     /// The adversary that all packets go through, if there is one.
     wire: Option<Address>,
-    /// The acceptor of the ticket-granting service. `nested` checks the tickets, and uses only its
-    /// replay cache.
+    /// The acceptor of the ticket-granting service. It serves only as the replay cache, because
+    /// `nested` checks the tickets.
     granting: Acceptor,
     log: Log,
 }

@@ -1,9 +1,10 @@
 //! The client: it numbers calls and repeats them until they are answered or given up. Exactly-once
 //! calls are recorded on disk first.
 //!
-//! A call is *open* until it is answered or given up. It is then *closed*, an exactly-once call
-//! only once that is durable. Each request tells the server which calls are closed, so that the
-//! server can drop their results. An *activity* is one incarnation of the client.
+//! A call is *open* until it is answered or given up. It is then *closed*, although an
+//! exactly-once call counts as closed only when the record of its end is durable. Each request
+//! tells the server which calls are closed, so that the server can drop their results. An
+//! *activity* is one incarnation of the client.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -325,8 +326,8 @@ impl Client {
         fx.hold(self.started, |fx| fx.send(self.config.binder, import));
     }
 
-    /// Repeats an unanswered import. Once the retry policy is used up, only exactly-once calls wait
-    /// on.
+    /// Repeats an unanswered import. Once the retry policy is used up, only exactly-once calls keep
+    /// waiting, and the others fail.
     fn on_bind_timer(&mut self, fx: &mut Effects<'_, Self>) {
         if !self.config.retry.continues_after(self.binder_attempts) {
             let waiting: Vec<CallId> = self

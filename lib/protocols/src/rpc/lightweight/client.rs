@@ -79,7 +79,8 @@ impl Client {
             }
             Message::Raise { call, failure } => {
                 let Some(Open { id, stack }) = self.open.remove(&call) else { return };
-                // The binding is revoked, so the next call imports the interface again.
+                // Any failure but `InvalidStack` means that the call's binding is not valid. If it
+                // is the current one, the next call imports the interface again.
                 if failure != Failure::InvalidStack && self.binding == Some(stack.binding) {
                     self.binding = None;
                 }

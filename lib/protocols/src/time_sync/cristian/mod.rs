@@ -201,7 +201,8 @@ impl Cristian {
         self
     }
 
-    /// Whether a reading has succeeded, and no more than the allowed attempts have failed since.
+    /// Whether a reading has succeeded, and fewer than [`Config::attempts_max`] attempts have
+    /// failed since.
     pub fn is_in_rapport(&self) -> bool {
         self.is_in_rapport
     }

@@ -32,8 +32,8 @@ pub fn forward(node: NodeId, before: Timestamp, now: Timestamp) -> Result<(), St
     Err(format!("the clock of {node} went back by {} without a step", before - now))
 }
 
-/// A node with a reference clock has stratum 1, and any other a stratum from 2 to 16, which means
-/// unsynchronized (RFC 5905, section 11.1).
+/// A node with a reference clock has stratum 1, and any other a stratum from 2 to 16. Stratum 16
+/// means unsynchronized (RFC 5905, section 11.1).
 ///
 /// # Errors
 /// A sentence with the stratum.

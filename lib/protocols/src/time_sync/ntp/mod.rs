@@ -428,7 +428,8 @@ impl Ntp {
     }
 
     /// Selects the servers to use. It adjusts the clock if `is_new` says that a server has a new
-    /// best sample, and the followed server has one since the last update.
+    /// best sample, and the followed server has one since the last update. A node with its own
+    /// clock also does so whenever it changes its server.
     fn select(&mut self, hardware: Timestamp, is_new: bool, fx: &mut Fx) {
         let is_first = self.system.stratum >= STRATUM_MAX;
         if is_first && self.waits_for_bursts() {
@@ -437,7 +438,8 @@ impl Ntp {
 
         let (survivors, correct) = self.survivors(hardware);
         let best = survivors.first().copied();
-        // The node keeps its server as long as that survives and no better stratum is first.
+        // The node keeps its server as long as that is a survivor, and the best survivor has no
+        // lower stratum.
         let kept = survivors
             .iter()
             .find(|survivor| Some(survivor.node) == self.system.follows)

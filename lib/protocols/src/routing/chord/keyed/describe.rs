@@ -1,8 +1,8 @@
 //! The description of Chord: its options and texts. A question and its answer share a
 //! number, such as `#7`.
 //!
-//! The description has no invariants. Chord's hold only once all founders have started, and the
-//! states of the running machines do not show whether they have. So harnesses call
+//! The description has no invariants, because those of Chord hold only once all founders have
+//! started, which the states of the running machines do not show. So harnesses call
 //! [`Members`](super::super::invariants::Members) themselves.
 
 use alloc::format;
