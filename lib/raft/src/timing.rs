@@ -277,7 +277,7 @@ impl Raft {
             && !adaptive.is_excused
         {
             // This node has stood still. The leader's messages may wait in a socket, or its host
-            // has stood still too. So it gets the time of one more heartbeat.
+            // has stood still too. So the leader gets the time of one more heartbeat.
             adaptive.is_excused = true;
             self.arm_watched(cx, Timer::Election, heartbeat_at_rest.unwrap_or(heartbeat), fx);
         } else {
@@ -373,8 +373,8 @@ impl Raft {
     }
 
     /// Called after this node has answered the pre-vote of `rival`, whose log ends with `last`. If
-    /// it has `granted` it, it may stand back. If it has refused it and is a pre-candidate itself,
-    /// it asks the rival again for its pre-vote.
+    /// that was `granted`, this node may stand back. If both are pre-candidates and have refused
+    /// each other, it asks the rival again.
     pub(super) fn meet_rival(&mut self, rival: NodeId, last: EntryId, granted: bool, fx: &mut Fx) {
         let Some(adaptive) = self.detection() else { return };
         let stands_back = match &self.state {

@@ -63,8 +63,8 @@ impl Status {
         let others = members.members().filter(|id| *id != member.me);
         let versions = others.map(|id| (number(id), heard.get(&id).copied().unwrap_or(0))).collect();
 
-        // Messages for a removed or replaced node stay in their queue for a while, and that this
-        // node is unreachable is no problem.
+        // Messages for a removed or replaced node stay in their queue for a while. That such a node
+        // is unreachable is no problem.
         let is_former = |peer: NodeId| member.is_ready && !members.members().any(|id| id == peer);
         warnings.retain(|warning| !matches!(warning, Warning::Unreachable(peer) if is_former(*peer)));
         let mut problems = member.problems();

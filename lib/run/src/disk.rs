@@ -60,8 +60,8 @@ pub fn saved_id(folder: &Path) -> Option<NodeId> {
     NodeId::from_text(owner.strip_prefix("format 1, node ")?.split(' ').next()?)
 }
 
-/// Opens the log, and reads its writes. A directory of another node or group is refused. Returns
-/// them with the ticket of the last one.
+/// Opens the log, and reads its writes. Returns them with the ticket of the last one. A directory
+/// of another node or group is refused.
 pub(crate) fn open<W: DeserializeOwned>(
     folder: &Path,
     group: &str,

@@ -59,7 +59,7 @@ pub(crate) enum Header {
     /// Asks who listens at the address of a seed.
     Who,
     /// Answers `Who`, or a packet for a node that no longer has this address. On a stream, it
-    /// carries the dialer's first envelope.
+    /// carries the dialer's envelope, which `Hello` may lack.
     Here,
 }
 

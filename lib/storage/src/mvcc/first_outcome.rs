@@ -6,8 +6,8 @@
 //! told what it was, or has to stop at the operation.
 //!
 //! The replica records a [`FirstOutcome`] for each operation, and hands it back before it repeats
-//! the operation. For a transaction that is its *path*: a *choice* for each transaction that ran,
-//! nested ones included, which says whether its comparisons held.
+//! the operation. The outcome of a transaction is its *path*: a *choice* for each transaction that
+//! ran, nested ones included, which says whether its comparisons held.
 
 use super::{
     Compare, CompareTarget, FirstOutcome, Outcome, RequestOp, ResponseOp, Store, StoreError, Tolerance,
@@ -44,7 +44,6 @@ impl FirstOutcome {
 /// The choices of a transaction so far.
 #[derive(Default)]
 struct Choices {
-    /// The number of choices so far.
     count: usize,
     /// One bit for each of the first [`CHOICES_MAX`] choices, which is set if it has failed.
     failures: u8,

@@ -30,7 +30,7 @@ use super::{
 use crate::arena::Arena;
 use crate::kv::{Batch, Direction, Entry, Head, KvError, MemorySnapshot, Reader, Space, Span, merged};
 
-/// The bytes for caches are divided by this to give the share of the sizes of superseded versions.
+/// The sizes of superseded versions may take one part in this many of the bytes for caches.
 const SIZES_FRACTION: usize = 16;
 
 /// The new value of each changed key of a space; `None` if the key is removed.
@@ -39,7 +39,7 @@ type Changes = BTreeMap<Bytes, Option<Bytes>>;
 /// The gaps that reads pass as if nothing were missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ignored {
-    /// No gap is ignored, as in every operation.
+    /// No gap is ignored, as in every operation. Its [`Tolerance`] may still let it pass some.
     None,
     /// Those of `Log`, because the sweep does without the changes that are lost.
     Log,

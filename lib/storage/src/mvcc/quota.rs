@@ -62,7 +62,7 @@ impl<K: Kv> Store<K> {
         let sum = self.sum();
         // `ceiling` is the size at the compaction. Growth beyond it is taken to replace compacted
         // history, and does not count. But the sweep cannot remove more than there was then, so at
-        // least the sum without the ceiling remains.
+        // least the sum minus the ceiling remains.
         self.sizing.ceiling.map_or(sum, |ceiling| sum.min(ceiling).max(sum.saturating_sub(ceiling)))
     }
 

@@ -182,7 +182,7 @@ impl<R: Reader> LiveReader<'_, R> {
             Space::Current => Ok(self.tombstones.deletion(key, value).map_err(damaged)?.is_none()),
             // A lease loses a key when the key is deleted. A listed key without an entry in
             // `Current` was not deleted but lost to damage. The read of it fails, unless the store
-            // is the last copy and may pass gaps. It then stays listed.
+            // is the last copy and may pass gaps. The key then stays listed.
             Space::LeaseKey => {
                 let (_, key) = split_lease_key(Bytes::copy_from_slice(key)).map_err(damaged)?;
                 match self.inner.get_beginning(Space::Current, &key)? {

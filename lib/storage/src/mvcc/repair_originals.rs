@@ -101,8 +101,8 @@ impl<K: Kv> Store<K> {
         let mut versions = Vec::new();
         for (key, version) in found.into_iter().filter(|(key, _)| span.contains(key)) {
             let Some(version) = version else { continue };
-            // A key whose lease is gone is not restored. No record need say so: a salvage may have
-            // lost the lease.
+            // A key whose lease is gone is not restored, even without a record of its deletion: a
+            // salvage may have lost the lease.
             let lacks_lease = version.lease != 0 && !self.has_lease(version.lease)?;
             if !lacks_lease || self.is_being_deleted(&key, &version)? {
                 versions.push(CopiedChange { key, position: version.position, version: Some(version) });

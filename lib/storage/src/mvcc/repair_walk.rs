@@ -55,8 +55,9 @@ impl<K: Kv> Store<K> {
             if held.iter().any(|span| span.contains(&change.key))
                 && let Some(version) = self.follow_pointer(&change, walk.from)?
             {
-                // The first revision from which the history could do without this version. It needs
-                // no previous versions, except for those that it has written itself.
+                // The first revision from which the history could do without this version. The
+                // oldest revision of a history needs no previous versions, except for those that it
+                // has written itself.
                 let whole_from = change.position.main.max(version.position.main + 1);
                 if whole_from <= compacted {
                     walk.whole_from = walk.whole_from.max(Some(whole_from));

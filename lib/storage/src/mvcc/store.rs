@@ -105,7 +105,7 @@ struct Persisting {
 /// The state before an operation, as far as a rollback of the overlay does not restore it.
 pub(super) struct Before {
     applied_index: u64,
-    /// It is saved only for an operation that may add a range tombstone.
+    /// `None` unless the operation may add a range tombstone.
     marks: Option<Box<Marks>>,
 }
 
@@ -149,8 +149,8 @@ impl Applied {
 pub const RANGE_TOMBSTONE_KEYS_MIN: u64 = 4_096;
 
 impl<K: Kv> Store<K> {
-    /// Opens the store in the engine, or an empty one. It does not read all keys, only one stored
-    /// count for about a thousand of them.
+    /// Opens the store in the engine, or an empty one. It reads one stored count for about a
+    /// thousand keys, and all keys only if no counts are stored yet.
     pub fn open(mut engine: K) -> Result<Self, StoreError> {
         engine.set_layout(split);
         let (state, tombstones) = load_state(&engine)?;

@@ -180,9 +180,9 @@ impl EngineState {
         read(&self.visible().snapshot)
     }
 
-    /// Adds a batch to the memtable, and wakes the flusher if that has `flushed_at` bytes. Waits
-    /// while the memtable has `memtable_max` bytes or more, because flushes are slow or fail. Both
-    /// sizes grow with [`Tables::memtable_factor`].
+    /// Adds a batch to the memtable. Wakes the flusher once the memtable has `flushed_at` bytes.
+    /// Waits while the memtable has `memtable_max` bytes or more, because flushes are slow or fail.
+    /// Both sizes grow with [`Tables::memtable_factor`].
     pub fn write(&self, batch: Batch, flushed_at: u64, memtable_max: u64) -> Result<(), KvError> {
         let mut visible = self.visible_mut();
         visible.snapshot.memtable.apply(batch);

@@ -49,7 +49,7 @@ struct State {
     /// The entries with damaged values that the store has not taken over yet.
     values: BTreeSet<(Space, Bytes)>,
     /// Set if an examination is due. It has the key of the tree near which a table has failed, or
-    /// is empty if no key is known.
+    /// empty bytes if no key is known.
     suspicion: Option<Bytes>,
     is_examining: bool,
     /// The numbers of the tables whose damage an examination could not correct.

@@ -72,7 +72,7 @@ impl MergedScan {
         let order = order.get_or_insert_default();
         while let Some(&first) = order.first() {
             let cursor = &mut cursors[first];
-            // A cursor at the last key has been returned already, or has an older entry.
+            // An entry with the key `last` is skipped: it was handled already, or is an older one.
             if last.as_ref() != Some(&cursor.key) {
                 *last = Some(cursor.key.clone());
                 if let Some(place) = cursor.value.clone() {

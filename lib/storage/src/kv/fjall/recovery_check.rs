@@ -115,7 +115,7 @@ impl CheckedGeneration {
         let usual = (keyspaces.join(USUAL_CONTENT_ID.to_string()), Vec::new());
         let (directory, mut leftovers) = match catalog {
             // A damaged catalog is rebuilt only if the usual keyspace is the only one. A new
-            // catalog names no other, and fjall would delete them.
+            // catalog names only that one, and fjall would delete any other.
             Err(error) if keyspaces_beside_catalog(&keyspaces)?.ne([USUAL_CONTENT_ID]) => return Err(error),
             catalog => or_mend(catalog, Mend::Catalog, &mut mends)?.unwrap_or(usual),
         };

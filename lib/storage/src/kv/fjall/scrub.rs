@@ -234,8 +234,8 @@ impl Pass<'_> {
     }
 
     /// Reads the sorted `tails` from the disk, neighbours together, and restores damaged ones from
-    /// the page cache. Returns those that stay damaged. `walked` is the generation that they are
-    /// of.
+    /// the page cache. Returns those that stay damaged. `walked` is the generation in which the
+    /// tails were collected.
     fn check_tails(
         &mut self,
         mut tails: &[Tail],

@@ -80,7 +80,8 @@ impl<'t> Walk<'t> {
     pub fn advance(&mut self) -> Result<Option<Bytes>> {
         while let Some(&first) = self.order.first() {
             let run = &mut self.runs[first];
-            // A run at the last key has been returned already, or has an older entry.
+            // An entry with the key `self.key` is skipped: it was handled already, or is an older
+            // one.
             if run.key != self.key {
                 self.key.clone_from(&run.key);
                 if let Some(place) = run.value.clone() {
