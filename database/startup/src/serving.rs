@@ -1,7 +1,7 @@
 //! Runs members in this process until it receives a signal to stop.
 //!
 //! `synod serve` runs one member, and `synod dev` several. This file turns a [`ServeConfig`] into
-//! the options of the server, and starts and stops the members. Most submodules are steps that
+//! the options of the server, and starts and stops the members. Several submodules are steps that
 //! `synod serve` takes before the start, such as a take-over, a forced start or a rejoin.
 
 mod audit;
@@ -301,7 +301,7 @@ pub fn join(config: &ServeConfig) -> Result<(), Failure> {
     match runtime.block_on(joining) {
         Ok(()) => Ok(()),
         Err(error) => {
-            // The cluster has seen this member start, so it has lost its data, and rejoins instead.
+            // A member that the cluster has seen start has lost its data, so it rejoins instead.
             if matches!(error, JoinError::StartedBefore { .. }) && recovery::rejoin(config)? {
                 return Ok(());
             }

@@ -146,9 +146,9 @@ pub async fn rejoin(
     Ok(true)
 }
 
-/// Restarts a founder that turns out to be a member of a restored cluster that has lost its disk.
-/// Its start has missed this if the other members were down. Their cluster has another id, so no
-/// handshake between peers reveals the loss either, and this task has to keep asking.
+/// Restarts a founder that turns out to have lost its disk, and to belong to a restored cluster.
+/// The check at its start misses this if the other members are down. Their cluster has another id,
+/// so no handshake between peers reveals the loss either, and this task has to keep asking.
 pub(super) async fn watch_founder(handle: MemberHandle, tls: TlsOptions) {
     let config = &handle.config;
     let shared = &handle.shared;

@@ -99,8 +99,8 @@ impl Part {
         Part { trouble: Box::new(trouble), ..self }
     }
 
-    /// Makes it a trouble if the part has been retrying an operation for a while. `retries` returns
-    /// the words for that operation, and for how long it has failed.
+    /// Counts the part as in trouble once it has been retrying an operation for a while. `retries`
+    /// returns a description of that operation, and for how long it has failed.
     fn with_retries(self, mut retries: impl FnMut() -> Option<(String, Duration)> + Send + 'static) -> Part {
         self.with_trouble(move || {
             let (what, since) = retries().filter(|(_, since)| *since >= TIMEOUT_MIN)?;
@@ -174,7 +174,6 @@ impl Watchdog {
         let [segments, store] = storage;
         let timeout = TIMEOUT_MIN.max(handle.config.election * TIMEOUT_ELECTIONS);
         let long = timeout * LONG_TIMEOUT_FACTOR;
-        // Each of these parts' closures needs its own handle to the shared state.
         let [disk, apply, core, data] = [(); 4].map(|()| Arc::clone(&handle.shared));
         let views = handle.shared.store.views.clone();
         let metrics = Arc::clone(&handle.shared.metrics);

@@ -6,7 +6,8 @@
 //! waits for is a future in `pending`, whose result comes back to [`Calls::handle_completed`].
 //!
 //! Received bytes count against the client's window until they are *released*. A member *sheds* its
-//! clients while it is stalled: it ends their calls, and makes them connect to another member.
+//! clients while it is stalled and the others can serve without it: it ends their calls, and makes
+//! them connect to another member.
 
 mod deadlines;
 mod pending;
@@ -171,7 +172,7 @@ pub(super) enum StreamingCall {
 
 impl<B: MemberApi> Call<B> {
     /// Whether the call ends at once when the member stops or sheds its clients. All other calls
-    /// still get their response.
+    /// get some time for their response.
     fn ends_at_shutdown(&self) -> bool {
         matches!(
             self.state,

@@ -100,7 +100,7 @@ impl IoThreads {
         connections.spawn_on(served, &thread.runtime);
     }
 
-    /// Skips threads that have died. Among equals, the caller's thread comes first.
+    /// Among equals, the caller's thread comes first.
     fn with_fewest_connections(&self) -> &IoThread {
         let mut fewest = &self.caller;
         for thread in &self.started {

@@ -84,8 +84,8 @@ macro_rules! in_line {
     };
 }
 
-/// The handler of a change of the members that may wait for a scrub: the only voter checks its
-/// store before it gets a second one. The change must not take effect long after its client has
+/// The handler of a change of the members that may wait for a scrub: a single voter checks its
+/// store before a second voter is added. The change must not take effect long after its client has
 /// given up: nobody would start the new voter, and the cluster would have no majority.
 macro_rules! while_wanted {
     ($service:ident . $method:ident) => {

@@ -43,8 +43,8 @@ impl Location<'_> {
 /// One socket for each location among the URLs. A URL with a host name other than `localhost` is
 /// skipped.
 ///
-/// The unspecified addresses come last. Such an address takes its port for IPv4 and IPv6, but makes
-/// do with IPv4 if an earlier socket has the port for IPv6.
+/// The unspecified addresses come last. Such an address takes its port for IPv4 and IPv6, but
+/// `0.0.0.0` makes do with IPv4 if an earlier socket has the port for IPv6.
 pub fn sockets(urls: &[Url]) -> Vec<Socket<'_>> {
     let mut sockets: Vec<Socket<'_>> = Vec::new();
     for url in urls {

@@ -30,8 +30,8 @@ const QUIET_RESTARTS: u32 = 4;
 pub struct LocalMembers {
     /// The handles, by member id.
     backends: Mutex<BTreeMap<u64, MemberHandle>>,
-    /// Whether the member that crashed last had no users. It answers for the cluster while no
-    /// member runs.
+    /// Whether the member that crashed last had no users. This stands for the whole cluster while
+    /// no member runs.
     was_open: AtomicBool,
 }
 

@@ -129,10 +129,10 @@ impl Timeline {
             (marks, first == 0 && all.len() == MARKS_MAX)
         };
 
-        // `committed` is the position of the mark whose round has committed the request.
         let has_id =
             |mark: &Mark| id.is_some_and(|id| (mark.commits.lowest..=mark.commits.highest).contains(&id));
-        // A proposal that was sent again may be committed after later ones.
+        // The position of the mark whose round has committed the request. It is the last that fits,
+        // because a proposal that was sent again may be committed after later ones.
         let committed = marks.iter().rposition(has_id);
         // `led_from` is the position from which the term of the last mark in `waiting` has had a
         // leader. All time before it counts as waiting for a leader.

@@ -22,7 +22,7 @@ use crate::text::shorten;
 const KEY_CHARACTERS_MAX: usize = 48;
 const VALUE_CHARACTERS_MAX: usize = 24;
 
-/// Describes things for one recording. An item is *routine* if an idle cluster has its like too.
+/// Describes things for one recording. An item is *routine* if it also occurs in an idle cluster.
 pub struct Words {
     /// The members' ids, each with its name.
     names: Vec<(u64, String)>,
@@ -50,8 +50,8 @@ impl Words {
                 item("done", format!("decided {}", self.operation(&decided.operation)), true)
             }
             Input::Done(done) => {
-                // Other results are routine. For the traffic of shards, the message that follows
-                // from the result says enough.
+                // All results but these are routine. For the traffic of shards, the message that
+                // follows from the result says enough.
                 let matters = matches!(
                     done,
                     Done::Applied(_) | Done::Restored { .. } | Done::Listed(_) | Done::Snapshot(_)

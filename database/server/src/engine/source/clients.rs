@@ -12,8 +12,8 @@ use synod_database::moving::MoveError;
 
 use super::connection::Dial;
 
-/// How often the metrics are read. The least number of open streams counts: this cluster's own
-/// streams for renewals are short, so most samples have none of them.
+/// How many times the metrics are read. The sample with the fewest open streams counts: this
+/// cluster's own streams for renewals are short, so most samples have none of them.
 const SAMPLES: u32 = 5;
 const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
 /// The methods whose open streams are counted, and their positions.

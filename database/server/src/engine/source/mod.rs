@@ -190,7 +190,7 @@ impl Etcd {
     }
 
     pub async fn txn(&self, request: &TxnRequest) -> Result<Read<TxnResponse>, MoveError> {
-        // etcd treats a transaction that only compares as serializable, so the member must be
+        // In etcd a transaction with nothing but comparisons is serializable, so the member must be
         // brought up to date first.
         let found =
             call!(self, &self.current_member().await?, LONG, KvClient.txn(convert::txn_request(request)))?;

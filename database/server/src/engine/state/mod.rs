@@ -117,7 +117,7 @@ pub struct Shared {
     pub inspection: Inspection,
     pub recorder: Arc<Recorder>,
     /// Until this time, the permission to renew a lease is checked only against the keys that this
-    /// member holds, because a check of all keys has taken too long.
+    /// member holds, because a check of all keys has taken too long or has missed a shard.
     pub own_lease_keys_until: Mutex<Option<Instant>>,
     raft_status: RwLock<RaftStatus>,
     measurements: Mutex<Measurements>,

@@ -71,7 +71,7 @@ impl Disk {
                     }
                     let bytes: usize = writes.iter().map(|write| frame_bytes(write.len())).sum();
                     self.shared.metrics.wal_write_bytes.inc_by(signed(bytes as u64));
-                    // Only the end of a sync is padded, so that the next sync begins in a new
+                    // Only the last write before a sync may be padded, which saves the next sync a
                     // block.
                     if self.has_new_format && works.is_empty() {
                         padding::pad(&self.log, appended, &mut writes);
