@@ -243,56 +243,28 @@ pub struct MoveChange {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
     /// Empties the store for a new copy, whose base reaches up to the revision `compacted`.
-    Begin {
-        id: u32,
-        cluster_id: u64,
-        term: u64,
-        compacted: Revision,
-        users: Users,
-        is_standby: bool,
-    },
+    Begin { id: u32, cluster_id: u64, term: u64, compacted: Revision, users: Users, is_standby: bool },
     /// A page of the versions up to the compacted revision. An empty one is the last.
-    Base {
-        page: u32,
-        changes: Vec<KeyChange>,
-    },
+    Base { page: u32, changes: Vec<KeyChange> },
     /// Repeats the operation that has made `revision` in the other cluster, or a compaction at that
     /// revision.
-    Mirror {
-        revision: Revision,
-        operation: Operation,
-    },
+    Mirror { revision: Revision, operation: Operation },
     /// Sets leases, each with its seconds to live, or with `None` if it has ended.
     Leases(Vec<(LeaseId, Option<i64>)>),
     /// As `Leases`, for a grant whose client has chosen the id. See [`NamedGrants`].
-    NamedGrant {
-        id: LeaseId,
-        ttl_seconds: i64,
-    },
+    NamedGrant { id: LeaseId, ttl_seconds: i64 },
     /// As `Leases`, but it skips the ids of named grants that came after their count was `grants`.
-    LeasesSince {
-        grants: u64,
-        leases: Vec<(LeaseId, Option<i64>)>,
-    },
+    LeasesSince { grants: u64, leases: Vec<(LeaseId, Option<i64>)> },
     /// Replaces the users and roles by those of the source.
     Users(Users),
     /// Records the source's id and term. The recorded term does not go down.
-    Identify {
-        cluster_id: u64,
-        term: u64,
-    },
+    Identify { cluster_id: u64, term: u64 },
     /// See [`MoveState::equal`].
-    Equal {
-        revision: Revision,
-        at: u64,
-    },
+    Equal { revision: Revision, at: u64 },
     /// The source has changed by itself while this cluster leads.
     Unequal,
     /// Shows a text to the operator. An empty text removes the note.
-    Note {
-        topic: String,
-        text: String,
-    },
+    Note { topic: String, text: String },
     /// Stores an operator's order for the leader.
     Order(Order),
     /// Drops the order, and sets [`MoveState::refusal`].
@@ -301,9 +273,7 @@ pub(crate) enum Step {
     Enter(Phase, String),
     /// The copy becomes stale unless it has reached the source's compacted revision. Only the log
     /// can tell, because the entries of an earlier leader may still arrive.
-    Overtaken {
-        compacted: Revision,
-    },
+    Overtaken { compacted: Revision },
     /// See [`MoveState::complete`].
     Complete(u64, Duration),
     /// A standby raises (`true`) or lifts its fence.
@@ -315,47 +285,29 @@ pub(crate) enum Step {
     HoldWayBack(Revision),
     /// A standby or a fenced primary begins to lead without the other cluster. It skips and
     /// compacts this many revisions, so that clients do not keep what the other one has told them.
-    Force {
-        skipped: u64,
-    },
+    Force { skipped: u64 },
     /// As `Force`, for a copy that no longer follows, or not yet.
-    ForceStale {
-        skipped: u64,
-    },
+    ForceStale { skipped: u64 },
     /// A standby leaves its witness at its primary. With `least`, the primary takes it only if it
     /// has an earlier witness of at least that revision. `holds_history` asks it to retain the
     /// history from `revision` on.
-    Witness {
-        revision: Revision,
-        least: Option<Revision>,
-        holds_history: bool,
-    },
+    Witness { revision: Revision, least: Option<Revision>, holds_history: bool },
     /// A standby asks for its witness. This step never enters a log.
     AskWitness,
     /// As `AskWitness`, and also for the changes from a revision on, which may be compacted.
     AskHistory(Revision),
     /// A primary releases the history after this witness.
-    Lapse {
-        standby: u32,
-        revision: Revision,
-    },
+    Lapse { standby: u32, revision: Revision },
     /// See [`Proofs::witnessed`].
     Witnessed(Option<Revision>),
     /// See [`Proofs::saved`].
     Saved(Revision),
     /// Ends a base that is the saved copy of a revision, and does what `Force` does.
-    Revert {
-        page: u32,
-        revision: Revision,
-        skipped: u64,
-    },
+    Revert { page: u32, revision: Revision, skipped: u64 },
     /// The copy goes back to `Copying`, for this reason, and keeps what it has.
     FallBehind(String),
     /// As `Identify`, for a source with a new id, whose term may be lower.
-    Replace {
-        cluster_id: u64,
-        term: u64,
-    },
+    Replace { cluster_id: u64, term: u64 },
 }
 
 variants!(Phase {

@@ -632,7 +632,7 @@ impl<'s> Proposal<'s> {
     }
 
     /// Fails if the planner has taken a move back, as it does when the receiver fills up or fails.
-    /// `now` is the survey at the end of the wait.
+    /// `now` is the state of the cluster at the end of the wait.
     pub fn check_outcome(&self, now: &Survey) -> Result<(), Failure> {
         let awaited = BTreeSet::from_iter(self.awaited());
         for (rank, found) in now.map.shards.iter().enumerate() {
