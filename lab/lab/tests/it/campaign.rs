@@ -186,6 +186,17 @@ fn a_replay_repeats_the_run_and_draws_it() {
     assert!(replayed.picture.contains("violated") && replayed.picture.contains("legend"));
 }
 
+/// In this run the operator takes a shard from a member that has just recovered, and the cluster's
+/// planner gives it back, because the only other taker is leaving.
+#[test]
+fn the_operator_does_not_fight_the_planner_for_ever() {
+    let hunt = Hunt { runs: 1, first: vec![1_799_509_062], twice: false, ..Hunt::default() };
+    let report = database().hunt(&hunt, &database().settings(), &mut |_, _| true).expect("plans can be run");
+    let found: Vec<_> = report.violations.iter().map(|run| &run.found).collect();
+    assert!(found.is_empty(), "{found:#?}");
+    assert!(report.exercised.count("shards.repairs") > 0);
+}
+
 /// In the first run the sweep after a hold takes steps of one change, and waits for many persists.
 /// In the second a store takes puts in the place of compacted history that a hold still keeps.
 #[test]

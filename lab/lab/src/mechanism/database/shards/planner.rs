@@ -24,6 +24,12 @@ use crate::mechanism::database::workload::{Keys, LANE};
 pub const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long it waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// After the faults, the operator pauses each time that it has requested this many repairs. The
+/// cluster's planner may keep undoing them, if it knows that a member has recovered. The operator
+/// learns that only at a tick at which the member has the last plan on disk, and regular plans can
+/// fall just before every tick.
+const REPAIRS_IN_A_ROW_MAX: u32 = 100;
+const PAUSE_AFTER_REPAIRS: Duration = Duration::from_secs(5);
 /// The name of the errand that sets the mode.
 const MODES: &str = "shards.changes of the mode";
 
@@ -40,6 +46,10 @@ pub struct Planner {
     /// Whether it leaves the shards to the cluster, and whether it has done so.
     is_leaving: bool,
     has_left: bool,
+    /// The repairs that it has requested after the faults, since its last pause, done or not.
+    repairs_in_a_row: u32,
+    /// The end of that pause.
+    paused_until: Duration,
     /// The request in progress, with its time and the name of its errand.
     waiting: Option<(RequestId, Duration, &'static str)>,
 }
@@ -61,6 +71,8 @@ impl Planner {
             pause_max,
             is_leaving: false,
             has_left: false,
+            repairs_in_a_row: 0,
+            paused_until: Duration::ZERO,
             waiting: None,
         })
     }
@@ -77,6 +89,7 @@ impl Planner {
         let now = clients.now().since_start();
         if usable.is_empty()
             || self.has_left
+            || now < self.paused_until
             || self.waiting.is_some_and(|(_, since, _)| now < since + PATIENCE)
         {
             return;
@@ -112,6 +125,17 @@ impl Planner {
             self.fill(target, plan.copies, usable);
         }
         self.request(ShardChange::Plan(plan), errand, usable, clients);
+        if is_healed {
+            self.count_repair(now);
+        }
+    }
+
+    fn count_repair(&mut self, now: Duration) {
+        self.repairs_in_a_row += 1;
+        if self.repairs_in_a_row == REPAIRS_IN_A_ROW_MAX {
+            self.repairs_in_a_row = 0;
+            self.paused_until = now + PAUSE_AFTER_REPAIRS;
+        }
     }
 
     fn request(
