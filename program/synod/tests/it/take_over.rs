@@ -41,8 +41,12 @@ fn etcd_log(ports: [u16; 2]) -> Vec<u8> {
     for (kind, data) in records {
         checksum = crc32c::crc32c_append(checksum, &data);
         let record = message(&[kind, u64::from(checksum)], data);
-        file.extend((record.len() as u64).to_le_bytes());
+        // The top byte of the prefix counts the zeros that fill the record up to a multiple of 8.
+        let padding = record.len().next_multiple_of(8) - record.len();
+        let top_byte = if padding > 0 { 0x80 | padding as u64 } else { 0 };
+        file.extend((record.len() as u64 | (top_byte << 56)).to_le_bytes());
         file.extend(record);
+        file.resize(file.len() + padding, 0);
     }
     file
 }
