@@ -1,6 +1,6 @@
 //! A member on a small file system, and the space that it gives back.
 
-use crate::machine::{Machine, Member, PEER, PLAIN, serve, wait_until};
+use crate::machine::{Machine, Member, PEER, PLAIN, serve, wait_for, wait_until};
 
 /// Runs the rest of a command where `disk` is mounted.
 const INSIDE: &str = "nsenter --user --mount --preserve-credentials --wd --target $(cat holder)";
@@ -92,7 +92,11 @@ fn the_reserve_lets_a_member_work_on_a_full_disk() {
         machine.fails("synod put k 1", 1, REFUSED);
         delete_and_compact(&machine, "k");
         machine.ok("synod defrag");
-        assert!(store_mib(&machine, INSIDE, "disk/a") < 3, "{}", member.log());
+        // The old files go in the background, once no view of the store has them.
+        wait_for(|| match store_mib(&machine, INSIDE, "disk/a") {
+            ..3 => Ok(()),
+            mib => Err(format!("the store still takes {mib} MiB: {}", member.log())),
+        });
         machine.ok(&format!("{INSIDE} rm disk/foreign"));
         wait_until(|| has_reserve() && !has_alarm(&machine));
         machine.ok("synod put after 1");
